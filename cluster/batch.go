@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"time"
 
 	"github.com/semserver/semserver/cluster/internal/forward"
@@ -66,6 +67,23 @@ func (bt *batch) add(c *call) {
 	bt.calls = append(bt.calls, c)
 	bt.requests += len(c.requests)
 	bt.weight += c.weight
+}
+
+func (bt *batch) prepend(c *call) {
+	bt.calls = slices.Insert(bt.calls, 0, c)
+	bt.requests += len(c.requests)
+	bt.weight += c.weight
+}
+
+// allRequests is an iterator over the requests of all calls.
+func (bt *batch) allRequests(yield func(semaphore.Request) bool) {
+	for _, c := range bt.calls {
+		for _, request := range c.requests {
+			if !yield(request) {
+				return
+			}
+		}
+	}
 }
 
 // fill adds calls from the front of a queue, until the weight of the batch would exceed limit. It returns the number

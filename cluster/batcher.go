@@ -154,7 +154,7 @@ func (b *batcher) take(urgent bool) (next outgoing, due bool) {
 	if b.queue.requests == 0 {
 		return outgoing{}, true // the leader's entry is urgent, or has only forwarded requests
 	}
-	b.session.add(b.cut(now))
+	b.session.add(b.cut(now), now)
 	return b.send(now), true
 }
 

@@ -389,3 +389,43 @@ func TestCallThatIsAbandonedRightAfterAResendBecomesANoop(t *testing.T) {
 		t.Errorf("the request is sent again as %q, want a no-op", c.encoded)
 	}
 }
+
+func TestTemplateIsSentOnceAndSurvivesAnAbandonedCall(t *testing.T) {
+	var groups []semaphore.SetGroup
+	for i := range 500 {
+		groups = append(groups, semaphore.SetGroup{Group: fmt.Sprint("tenant-", i), Weight: semaphore.SomeInt(2)})
+	}
+	firstUse := func() *call {
+		template := semaphore.NewTemplate(semaphore.SomeInt(2), semaphore.Settings{}, groups)
+		return newCall([]semaphore.Request{semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Template: template}}, 0)
+	}
+	b := newTestBatcher(t, firstUse())
+	b.takes(t, testTerm)
+
+	// The first leader is lost with the batch, and the client gives up. The next copy must still store the template.
+	b.time = time.Hour
+	b.abandonOverdue(time.Second)
+	b.Attach(testTerm + 1)
+	resent, _, _ := b.Take(testTerm + 1)
+	if _, err := b.complete(repliesTo(1, 2)); err != nil {
+		t.Fatal(err)
+	}
+	b.add(firstUse())
+	b.time += time.Second // past the commit delay
+	next, _, _ := b.Take(testTerm + 1)
+	if len(next) > 200 {
+		t.Errorf("the second batch has %d bytes, want at most 200", len(next))
+	}
+
+	entry := fsm.NewEntry(fsm.NewestVersion, 1)
+	entry.Connect("node", b.process, time.Second)
+	entry.Add(resent)
+	entry.Add(next)
+	result, err := fsm.New().Apply(entry.Seal(0, 0), 1, func(uint64) bool { return true })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if reply := result.Batches[1].Replies[0]; reply.Value == nil {
+		t.Errorf("got %+v, want a grant", reply)
+	}
+}

@@ -6,14 +6,14 @@ import "github.com/semserver/semserver/semaphore"
 var errOtherGroup = semaphore.Errorf(semaphore.CodeConflict, "this holder is in another group; use the same GROUP or a new HOLDER")
 
 // acquire grants permits, queues the request, or answers nil. A holder that repeats its request never gets a second
-// grant or a second place in the queue.
-func (s *State) acquire(req *semaphore.Acquire) semaphore.Reply {
+// grant or a second place in the queue. templateID replaces req.Template; see template.go.
+func (s *State) acquire(req *semaphore.Acquire, templateID uint64) semaphore.Reply {
 	if err := checkAcquire(req); err != nil {
 		return reject(err)
 	}
 	sem := s.expireFor(req.Key, req.Holder)
 	if sem == nil {
-		return s.createAndAcquire(req)
+		return s.createAndAcquire(req, templateID)
 	}
 	if g := sem.grants.find(req.Holder); g != nil {
 		return s.reacquire(sem, g, req)
@@ -47,35 +47,61 @@ func checkAcquire(req *semaphore.Acquire) *semaphore.Error {
 	return nil
 }
 
-// createAndAcquire creates a missing semaphore if the request has a CAPACITY, and acquires from it.
-func (s *State) createAndAcquire(req *semaphore.Acquire) semaphore.Reply {
-	if !req.Create {
-		return reject(semaphore.ErrNoSemaphore)
+// createAndAcquire creates a missing semaphore if the request or its template has a capacity, and acquires from it.
+func (s *State) createAndAcquire(req *semaphore.Acquire, templateID uint64) semaphore.Reply {
+	template := s.findTemplate(templateID)
+	if template == nil {
+		return reject(errUnknownTemplate)
 	}
-	if err := checkAtMost(req.Permits, req.Capacity, "capacity"); err != nil {
-		return reject(err)
-	}
-	if err := s.checkSemaphoreLimit(); err != nil {
+	sem, err := s.createImplicit(req, template)
+	if err != nil {
 		return reject(err)
 	}
 
-	// Include the holder, so that a rejected request does not leave an empty semaphore behind.
-	growth := growthForGrant(nil, req)
-	if req.Capacity == 0 {
-		growth = growthForWait(nil, req)
+	reply := s.grantOrWait(sem, req)
+	if reply.Err != nil {
+		s.remove(sem) // a rejected request changes nothing
 	}
-	if err := s.checkMemory(sizeOfSemaphore(req.Key) + growth); err != nil {
-		return reject(err)
+	return reply
+}
+
+// createImplicit creates the semaphore for an Acquire, with all settings of the template.
+func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Template) (*semState, *semaphore.Error) {
+	capacity := req.Capacity
+	if template.Capacity.Set {
+		capacity = template.Capacity.Value
+	} else if !req.Create {
+		return nil, semaphore.ErrNoSemaphore
 	}
 
 	var settings semaphore.Settings
 	if s.limits.DefaultIdle > 0 {
 		settings.Idle = semaphore.Some(min(s.limits.DefaultIdle, semaphore.MaxDuration))
 	}
-	sem := s.add(req.Key, req.Capacity, settings)
+	if template.Settings != (semaphore.Settings{}) { // With is slow, and most requests have no template
+		settings = settings.With(template.Settings)
+	}
+
+	if err := checkAtMost(req.Permits, capacity, "capacity"); err != nil {
+		return nil, err
+	}
+	if err := s.checkSemaphoreLimit(); err != nil {
+		return nil, err
+	}
+	if err := s.checkMemory(sizeOfSemaphore(req.Key) + growthForTemplate(settings, template.Groups)); err != nil {
+		return nil, err
+	}
+	if err := s.spendOnGroups(len(template.Groups)); err != nil {
+		return nil, err
+	}
+
+	sem := s.add(req.Key, capacity, settings)
 	sem.rec.implicit = true
-	sem.rec.provisional = !req.DefaultCapacity
-	return s.grantOrWait(sem, req)
+	sem.rec.provisional = !template.Capacity.Set
+	for i := range template.Groups {
+		s.overrideGroup(sem, &template.Groups[i])
+	}
+	return sem, nil
 }
 
 // grantOrWait executes the request of a holder that neither holds nor waits.
@@ -84,7 +110,7 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 
 	// If the client that created the semaphore chose a larger capacity, this request relies on a limit
 	// that would not be enforced. An absentee is exempt, because it has been admitted before.
-	expectsLess := req.Create && !req.DefaultCapacity && req.Capacity < sem.rec.capacity
+	expectsLess := req.Create && req.Capacity < sem.rec.capacity
 	if sem.rec.provisional && expectsLess && absent == nil {
 		return reject(semaphore.CapacityConflict(req.Key, sem.rec.capacity, req.Capacity))
 	}

@@ -41,6 +41,7 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 	s.sweep()
 
 	s.steps = s.budgets.requests
+	s.groupsLeft = s.budgets.templateGroups
 	for len(e.batches.rest) > 0 {
 		if err := s.applyBatch(&e.batches, &result); err != nil {
 			return Result{}, fmt.Errorf("fsm: entry: batch: %w", err)
@@ -104,9 +105,9 @@ func (s *State) applyRequest(r *reader) semaphore.Reply {
 	// The three frequent kinds are decoded into concrete types. Converting them to semaphore.Request would allocate.
 	switch kind := r.byte(); kind {
 	case kindAcquire:
-		req := r.acquire()
+		req, templateID := r.acquire()
 		if r.err == nil {
-			return s.acquire(&req)
+			return s.acquire(&req, templateID)
 		}
 	case kindRelease:
 		req := r.release()
@@ -167,6 +168,8 @@ func (s *State) execute(request semaphore.Request) semaphore.Reply {
 		return s.resume(&req)
 	case LoadChunk:
 		return s.loadChunk(&req)
+	case StoreTemplates:
+		return s.storeTemplates(&req)
 	case Noop:
 		return semaphore.Reply{}
 	default:

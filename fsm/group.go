@@ -101,12 +101,7 @@ func (s *State) refreshGroup(sem *semState, name string) { s.updateGroup(sem, na
 
 // setGroup changes the override of a group. Holders keep their permits.
 func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
-	given := override{limit: req.Limit, weight: req.Weight}
-	if err := given.check(); err != nil {
-		return reject(err)
-	}
-	buckets := semaphore.Settings{Rate: req.Rate, Budget: req.Budget}
-	if err := buckets.CheckRanges(); err != nil {
+	if err := req.CheckRanges(); err != nil {
 		return reject(err)
 	}
 	sem := s.expireAndGet(req.Key)
@@ -115,7 +110,7 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 	}
 
 	growth := growthForScheduler(sem)
-	storesGroup := given != override{} || req.Rate.Amount > 0 || req.Budget.Amount > 0
+	storesGroup := req.Limit.Set || req.Weight.Set || req.Rate.Amount > 0 || req.Budget.Amount > 0
 	if storesGroup {
 		growth = max(growth, growthForGroup(sem, req.Group))
 	}
@@ -127,7 +122,19 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 		s.confirm(sem, semaphore.OptionalDuration{}) // the default IDLE would delete the override
 	}
 
-	sc := s.mutableScheduler(sem) // without a scheduler, updateGroup would ignore the group ""
+	s.overrideGroup(sem, req)
+
+	limitChanges := req.Limit.Set || req.Budget.Set || req.Reset
+	if g := sem.rec.scheduler.byName.get(req.Group); limitChanges && g != nil && g.queue.Len() > 0 {
+		s.startReview(sem)
+	}
+	s.grantWaiters(sem)
+	return semaphore.Reply{}
+}
+
+// overrideGroup stores the values of req in its group. It does not serve or review the waiters.
+func (s *State) overrideGroup(sem *semState, req *semaphore.SetGroup) {
+	s.mutableScheduler(sem) // without a scheduler, updateGroup would ignore the group ""
 	s.updateGroup(sem, req.Group, func(g *group) {
 		kept := semaphore.Settings{Rate: g.throttle.rate.limit, Budget: g.throttle.budget.limit}
 		if req.Reset {
@@ -142,24 +149,10 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 		}
 
 		// Configure the buckets only once, so that a bucket which a reset states again keeps its level.
-		merged := kept.With(buckets)
-		g.throttle.configure(s.now, merged.Rate, merged.Budget)
+		g.throttle.configure(s.now, kept.Rate.With(req.Rate), kept.Budget.With(req.Budget))
 	})
-
-	limitChanges := req.Limit.Set || req.Budget.Set || req.Reset
-	if g := sc.byName.get(req.Group); limitChanges && g != nil && g.queue.Len() > 0 {
-		s.startReview(sem)
-	}
-	s.grantWaiters(sem)
-	return semaphore.Reply{}
 }
 
 func (o override) check() *semaphore.Error {
-	if o.limit.Value < 0 || o.limit.Value > semaphore.MaxCapacity {
-		return semaphore.OutOfRange("LIMIT")
-	}
-	if o.weight.Set && (o.weight.Value < 1 || o.weight.Value > semaphore.MaxWeight) {
-		return semaphore.OutOfRange("WEIGHT")
-	}
-	return nil
+	return semaphore.SetGroup{Limit: o.limit, Weight: o.weight}.CheckRanges()
 }

@@ -164,7 +164,7 @@ func entryOf(clock Time, requests ...semaphore.Request) []byte {
 
 // rewind resets the session of process 1, so that s accepts another entry from entryOf.
 func rewind(s *State) *State {
-	s.sessions = append(s.sessions[:0], session{Session{"n1", 1, 1}, testGrace})
+	s.sessions = append(s.sessions[:0], session{Session: Session{"n1", 1, 1}, grace: testGrace})
 	return s
 }
 

@@ -119,7 +119,8 @@ func (s *State) resume(req *Resume) semaphore.Reply {
 		return reject(semaphore.Uncertain(req.Holder))
 	}
 	s.ticket = req.Ticket
-	return s.acquire(&req.Acquire)
+	const noTemplate = 0 // the semaphore exists
+	return s.acquire(&req.Acquire, noTemplate)
 }
 
 // Lookup returns the outcome of an Acquire by its ticket. A node needs it after installing a snapshot, because it then

@@ -98,12 +98,24 @@ func growthForSettings(sem *semState, settings semaphore.Settings) int64 {
 	return growthForScheduler(sem)
 }
 
-// growthForGroup returns the bytes that sem needs to have a group. sem is nil if it does not exist yet.
+// growthForTemplate returns the most that the settings and groups of a template add to a new semaphore.
+func growthForTemplate(settings semaphore.Settings, groups []semaphore.SetGroup) int64 {
+	if len(groups) == 0 {
+		return growthForSettings(nil, settings)
+	}
+	growth := int64(schedulerBytes)
+	for i := range groups {
+		growth += sizeOfGroup(groups[i].Group)
+	}
+	return growth
+}
+
+// growthForGroup returns the bytes that sem needs to have a group.
 func growthForGroup(sem *semState, name string) int64 {
 	if name == "" {
 		return 0
 	}
-	if sem == nil || sem.rec.scheduler == nil {
+	if sem.rec.scheduler == nil {
 		return schedulerBytes + sizeOfGroup(name)
 	}
 	if sem.rec.scheduler.byName.get(name) == nil {
@@ -112,12 +124,9 @@ func growthForGroup(sem *semState, name string) int64 {
 	return 0
 }
 
-// growthForGrant returns the most that granting req adds. sem is nil if it does not exist yet.
+// growthForGrant returns the most that granting req adds.
 func growthForGrant(sem *semState, req *semaphore.Acquire) int64 {
 	growth := grantBytes + sizeOfCost(costOf(req)) + int64(textLength(req)) + growthForGroup(sem, req.Group)
-	if sem == nil {
-		return growth + rangeBytes
-	}
 
 	// Be exact if the grant takes the place of one that was released. In a full state, nothing else is free.
 	if !sem.slots.fillsLowestGap(req.Permits) {
@@ -126,7 +135,7 @@ func growthForGrant(sem *semState, req *semaphore.Acquire) int64 {
 	return growth
 }
 
-// growthForWait returns what queueing req adds. sem is nil if it does not exist yet.
+// growthForWait returns what queueing req adds.
 func growthForWait(sem *semState, req *semaphore.Acquire) int64 {
 	return sizeOfWait(textLength(req)) + growthForGroup(sem, req.Group)
 }

@@ -22,6 +22,8 @@ func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 		return m.acquire(t, s, q)
 	case Resume:
 		return m.resume(s, q)
+	case StoreTemplates:
+		return m.storeTemplates(t.Process, q)
 	case Noop:
 		return semaphore.Reply{}
 	case semaphore.Create:
@@ -158,20 +160,72 @@ func (m *model) resume(s *modelSem, q Resume) semaphore.Reply {
 	return code(semaphore.CodeUncertain)
 }
 
+func (m *model) storeTemplates(process uint64, q StoreTemplates) semaphore.Reply {
+	for _, t := range q.Templates {
+		if t.Settings.MaxLease.Set && t.Settings.Lease.Value > t.Settings.MaxLease.Value {
+			return code(semaphore.CodeInvalid)
+		}
+	}
+	if m.templates == nil {
+		m.templates = map[uint64][]semaphore.Template{}
+	}
+	if q.Clear {
+		delete(m.templates, process)
+	}
+	m.templates[process] = append(m.templates[process], q.Templates...)
+	return semaphore.Reply{}
+}
+
+// firstUse is like a Create, a SetGroup for each group and the Acquire, but all or nothing.
+func (m *model) firstUse(t semaphore.Ticket, q semaphore.Acquire) semaphore.Reply {
+	var template semaphore.Template
+	if q.Template != nil {
+		template = *q.Template
+		if !slices.ContainsFunc(m.templates[t.Process], func(stored semaphore.Template) bool { return stored.ID == template.ID }) {
+			return code(semaphore.CodeInvalid)
+		}
+	}
+	capacity := q.Capacity
+	if template.Capacity.Set {
+		capacity = template.Capacity.Value
+	}
+	set := merge(semaphore.Settings{Idle: semaphore.Some(m.limits.DefaultIdle)}, template.Settings)
+	bytes := semaphoreBytes + len(q.Key)
+	if needsScheduler(set) || len(template.Groups) > 0 {
+		bytes += schedulerBytes
+	}
+	for _, g := range template.Groups {
+		if g.Group != "" {
+			bytes += groupBytes + len(g.Group)
+		}
+	}
+
+	switch {
+	case !q.Create && !template.Capacity.Set:
+		return code(semaphore.CodeNoSem)
+	case capacity > 0 && q.Permits > capacity:
+		return code(semaphore.CodeTooMany)
+	case len(m.sems) >= m.limits.MaxSemaphores:
+		return code(semaphore.CodeInvalid)
+	case m.full(bytes):
+		return code(semaphore.CodeOOM)
+	}
+
+	s := m.add(q.Key, capacity, set)
+	for _, g := range template.Groups {
+		m.setGroup(s, g)
+	}
+	s.implicit, s.provisional = true, !template.Capacity.Set
+	reply := m.acquire(t, s, q)
+	if reply.Err != nil {
+		m.sems = without(m.sems, s)
+	}
+	return reply
+}
+
 func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) semaphore.Reply {
 	if s == nil {
-		switch {
-		case !q.Create:
-			return code(semaphore.CodeNoSem)
-		case q.Capacity > 0 && q.Permits > q.Capacity:
-			return code(semaphore.CodeTooMany)
-		case len(m.sems) >= m.limits.MaxSemaphores:
-			return code(semaphore.CodeInvalid)
-		case m.full(semaphoreBytes + len(q.Key) + m.holderBytes(new(modelSem), q, q.Capacity > 0)):
-			return code(semaphore.CodeOOM)
-		}
-		s = m.add(q.Key, q.Capacity, semaphore.Settings{Idle: semaphore.Some(m.limits.DefaultIdle)})
-		s.implicit, s.provisional = true, !q.DefaultCapacity
+		return m.firstUse(t, q)
 	}
 	if g := s.grant(q.Holder); g != nil {
 		return m.reacquire(t, s, g, q)
@@ -187,7 +241,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	m.setRequest(w, t, q)
 	defer m.serve(s)
 	switch {
-	case s.provisional && absent.sem == nil && q.Create && !q.DefaultCapacity && q.Capacity < s.capacity:
+	case s.provisional && absent.sem == nil && q.Create && q.Capacity < s.capacity:
 		return code(semaphore.CodeConflict)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)

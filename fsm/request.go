@@ -30,7 +30,12 @@ func (r Revoke) Semaphore() string { return r.Key }
 // Semaphore returns "".
 func (Noop) Semaphore() string { return "" }
 
+// Semaphore returns "".
+func (StoreTemplates) Semaphore() string { return "" }
+
 // AppendRequest appends the encoding of a request. It panics for an unknown type.
+//
+// Of an Acquire's template, it encodes only the ID. See [SentTemplates].
 func AppendRequest(dst []byte, request semaphore.Request) []byte {
 	switch r := request.(type) {
 	case semaphore.Acquire:
@@ -68,18 +73,24 @@ func appendAcquire(dst []byte, req *semaphore.Acquire) []byte {
 	dst = appendDuration(dst, req.Wait)
 	dst = appendBool(dst, req.Create)
 	dst = binary.AppendVarint(dst, req.Capacity)
-	dst = appendBool(dst, req.DefaultCapacity)
 	dst = appendText(dst, req.Label)
 	dst = appendBool(dst, req.NewToken)
 	dst = appendText(dst, req.Owner)
 	dst = appendText(dst, req.Group)
 	dst = appendDuration(dst, req.Priority)
 	dst = binary.AppendVarint(dst, req.MaxWaiters)
-	return binary.AppendVarint(dst, req.Cost)
+	dst = binary.AppendVarint(dst, req.Cost)
+
+	templateID := uint64(0)
+	if req.Template != nil {
+		templateID = req.Template.ID
+	}
+	return binary.AppendUvarint(dst, templateID)
 }
 
-func (r *reader) acquire() semaphore.Acquire {
-	return semaphore.Acquire{
+// acquire returns a request without its Template, and the ID of that template or 0.
+func (r *reader) acquire() (req semaphore.Acquire, templateID uint64) {
+	req = semaphore.Acquire{
 		Key:             r.text(),
 		Holder:          r.text(),
 		GeneratedHolder: r.bool(),
@@ -88,7 +99,6 @@ func (r *reader) acquire() semaphore.Acquire {
 		Wait:            r.duration(),
 		Create:          r.bool(),
 		Capacity:        r.svar(),
-		DefaultCapacity: r.bool(),
 		Label:           r.text(),
 		NewToken:        r.bool(),
 		Owner:           r.text(),
@@ -97,6 +107,7 @@ func (r *reader) acquire() semaphore.Acquire {
 		MaxWaiters:      r.svar(),
 		Cost:            r.svar(),
 	}
+	return req, r.uvar()
 }
 
 func appendRelease(dst []byte, req *semaphore.Release) []byte {

@@ -44,6 +44,9 @@ func everyRequest() []semaphore.Request {
 		semaphore.SetGroup{Key: "m", Group: "g", Reset: true, Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
 		semaphore.Groups{Key: "m", Cursor: 1, Count: 13},
 		semaphore.Pause{Key: "m", Duration: time.Second},
+		StoreTemplates{Clear: true, Templates: []semaphore.Template{
+			{ID: 1<<64 - 1, Capacity: semaphore.SomeInt(0), Settings: all, Groups: []semaphore.SetGroup{{Group: "g", Weight: semaphore.SomeInt(2)}}},
+		}},
 		Resume{acquire("h", 1, 0, time.Minute), semaphore.Ticket{Process: 1, Number: 2}},
 	}
 }
@@ -53,7 +56,11 @@ func decodeOne(data string) (semaphore.Request, error) {
 	var q semaphore.Request
 	switch kind := r.byte(); kind {
 	case kindAcquire:
-		q = r.acquire()
+		acquire, templateID := r.acquire()
+		if templateID != 0 {
+			acquire.Template = &semaphore.Template{ID: templateID}
+		}
+		q = acquire
 	case kindRelease:
 		q = r.release()
 	case kindRenew:
@@ -97,13 +104,15 @@ func TestHandWrittenEncodingsHaveEveryField(t *testing.T) {
 				value.SetString("x")
 			case reflect.Bool:
 				value.SetBool(true)
+			case reflect.Pointer:
+				value.Set(reflect.ValueOf(&semaphore.Template{ID: 1}))
 			case reflect.Struct:
 				value.Set(reflect.ValueOf(semaphore.SomeInt(1)))
 			default:
 				value.SetInt(1)
 			}
 			want := request.Interface().(semaphore.Request)
-			if got, err := decodeOne(string(AppendRequest(nil, want))); err != nil || got != want {
+			if got, err := decodeOne(string(AppendRequest(nil, want))); err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("%T.%s: got %+v, %v, want %+v", want, field.Name, got, err, want)
 			}
 		}

@@ -403,8 +403,8 @@ func (z *Resume) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "1"
 			o = append(o, 0xa1, 0x31)
 			// check for omitted fields
-			zb0002Len := uint32(17)
-			var zb0002Mask uint32 /* 17 bits */
+			zb0002Len := uint32(16)
+			var zb0002Mask uint16 /* 16 bits */
 			_ = zb0002Mask
 			if z.Acquire.Key == "" {
 				zb0002Len--
@@ -442,37 +442,33 @@ func (z *Resume) MarshalMsg(b []byte) (o []byte, err error) {
 				zb0002Len--
 				zb0002Mask |= 0x100
 			}
-			if z.Acquire.DefaultCapacity == false {
+			if z.Acquire.Label == "" {
 				zb0002Len--
 				zb0002Mask |= 0x200
 			}
-			if z.Acquire.Label == "" {
+			if z.Acquire.NewToken == false {
 				zb0002Len--
 				zb0002Mask |= 0x400
 			}
-			if z.Acquire.NewToken == false {
+			if z.Acquire.Owner == "" {
 				zb0002Len--
 				zb0002Mask |= 0x800
 			}
-			if z.Acquire.Owner == "" {
+			if z.Acquire.Group == "" {
 				zb0002Len--
 				zb0002Mask |= 0x1000
 			}
-			if z.Acquire.Group == "" {
+			if z.Acquire.Priority == 0 {
 				zb0002Len--
 				zb0002Mask |= 0x2000
 			}
-			if z.Acquire.Priority == 0 {
+			if z.Acquire.MaxWaiters == 0 {
 				zb0002Len--
 				zb0002Mask |= 0x4000
 			}
-			if z.Acquire.MaxWaiters == 0 {
-				zb0002Len--
-				zb0002Mask |= 0x8000
-			}
 			if z.Acquire.Cost == 0 {
 				zb0002Len--
-				zb0002Mask |= 0x10000
+				zb0002Mask |= 0x8000
 			}
 			// variable map header, size zb0002Len
 			o = msgp.AppendMapHeader(o, zb0002Len)
@@ -525,41 +521,36 @@ func (z *Resume) MarshalMsg(b []byte) (o []byte, err error) {
 					o = msgp.AppendInt64(o, z.Acquire.Capacity)
 				}
 				if (zb0002Mask & 0x200) == 0 { // if not omitted
-					// string "DefaultCapacity"
-					o = append(o, 0xaf, 0x44, 0x65, 0x66, 0x61, 0x75, 0x6c, 0x74, 0x43, 0x61, 0x70, 0x61, 0x63, 0x69, 0x74, 0x79)
-					o = msgp.AppendBool(o, z.Acquire.DefaultCapacity)
-				}
-				if (zb0002Mask & 0x400) == 0 { // if not omitted
 					// string "Label"
 					o = append(o, 0xa5, 0x4c, 0x61, 0x62, 0x65, 0x6c)
 					o = msgp.AppendString(o, z.Acquire.Label)
 				}
-				if (zb0002Mask & 0x800) == 0 { // if not omitted
+				if (zb0002Mask & 0x400) == 0 { // if not omitted
 					// string "NewToken"
 					o = append(o, 0xa8, 0x4e, 0x65, 0x77, 0x54, 0x6f, 0x6b, 0x65, 0x6e)
 					o = msgp.AppendBool(o, z.Acquire.NewToken)
 				}
-				if (zb0002Mask & 0x1000) == 0 { // if not omitted
+				if (zb0002Mask & 0x800) == 0 { // if not omitted
 					// string "Owner"
 					o = append(o, 0xa5, 0x4f, 0x77, 0x6e, 0x65, 0x72)
 					o = msgp.AppendString(o, z.Acquire.Owner)
 				}
-				if (zb0002Mask & 0x2000) == 0 { // if not omitted
+				if (zb0002Mask & 0x1000) == 0 { // if not omitted
 					// string "Group"
 					o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
 					o = msgp.AppendString(o, z.Acquire.Group)
 				}
-				if (zb0002Mask & 0x4000) == 0 { // if not omitted
+				if (zb0002Mask & 0x2000) == 0 { // if not omitted
 					// string "Priority"
 					o = append(o, 0xa8, 0x50, 0x72, 0x69, 0x6f, 0x72, 0x69, 0x74, 0x79)
 					o = msgp.AppendDuration(o, z.Acquire.Priority)
 				}
-				if (zb0002Mask & 0x8000) == 0 { // if not omitted
+				if (zb0002Mask & 0x4000) == 0 { // if not omitted
 					// string "MaxWaiters"
 					o = append(o, 0xaa, 0x4d, 0x61, 0x78, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
 					o = msgp.AppendInt64(o, z.Acquire.MaxWaiters)
 				}
-				if (zb0002Mask & 0x10000) == 0 { // if not omitted
+				if (zb0002Mask & 0x8000) == 0 { // if not omitted
 					// string "Cost"
 					o = append(o, 0xa4, 0x43, 0x6f, 0x73, 0x74)
 					o = msgp.AppendInt64(o, z.Acquire.Cost)
@@ -665,12 +656,6 @@ func (z *Resume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "Acquire", "Capacity")
 						return
 					}
-				case "DefaultCapacity":
-					z.Acquire.DefaultCapacity, bts, err = msgp.ReadBoolBytes(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Acquire", "DefaultCapacity")
-						return
-					}
 				case "Label":
 					z.Acquire.Label, bts, err = msgp.ReadStringBytes(bts)
 					if err != nil {
@@ -756,7 +741,7 @@ func (z *Resume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Resume) Msgsize() (s int) {
-	s = 1 + 2 + 3 + 4 + msgp.StringPrefixSize + len(z.Acquire.Key) + 7 + msgp.StringPrefixSize + len(z.Acquire.Holder) + 16 + msgp.BoolSize + 8 + msgp.Int64Size + 6 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.BoolSize + 7 + msgp.BoolSize + 9 + msgp.Int64Size + 16 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Acquire.Label) + 9 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Acquire.Owner) + 6 + msgp.StringPrefixSize + len(z.Acquire.Group) + 9 + msgp.DurationSize + 11 + msgp.Int64Size + 5 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size
+	s = 1 + 2 + 3 + 4 + msgp.StringPrefixSize + len(z.Acquire.Key) + 7 + msgp.StringPrefixSize + len(z.Acquire.Holder) + 16 + msgp.BoolSize + 8 + msgp.Int64Size + 6 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.BoolSize + 7 + msgp.BoolSize + 9 + msgp.Int64Size + 6 + msgp.StringPrefixSize + len(z.Acquire.Label) + 9 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Acquire.Owner) + 6 + msgp.StringPrefixSize + len(z.Acquire.Group) + 9 + msgp.DurationSize + 11 + msgp.Int64Size + 5 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size
 	return
 }
 
@@ -1059,6 +1044,1396 @@ func (z *Stats) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Stats) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *StoreTemplates) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.Clear == false {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "1"
+			o = append(o, 0xa1, 0x31)
+			o = msgp.AppendBool(o, z.Clear)
+		}
+		// string "2"
+		o = append(o, 0xa1, 0x32)
+		o = msgp.AppendArrayHeader(o, uint32(len(z.Templates)))
+		for za0001 := range z.Templates {
+			// check for omitted fields
+			zb0002Len := uint32(4)
+			var zb0002Mask uint8 /* 4 bits */
+			_ = zb0002Mask
+			if z.Templates[za0001].ID == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x1
+			}
+			if z.Templates[za0001].Capacity == (semaphore.OptionalInt{}) {
+				zb0002Len--
+				zb0002Mask |= 0x2
+			}
+			if z.Templates[za0001].Settings == (semaphore.Settings{}) {
+				zb0002Len--
+				zb0002Mask |= 0x4
+			}
+			// variable map header, size zb0002Len
+			o = append(o, 0x80|uint8(zb0002Len))
+
+			// skip if no fields are to be emitted
+			if zb0002Len != 0 {
+				if (zb0002Mask & 0x1) == 0 { // if not omitted
+					// string "ID"
+					o = append(o, 0xa2, 0x49, 0x44)
+					o = msgp.AppendUint64(o, z.Templates[za0001].ID)
+				}
+				if (zb0002Mask & 0x2) == 0 { // if not omitted
+					// string "Capacity"
+					o = append(o, 0xa8, 0x43, 0x61, 0x70, 0x61, 0x63, 0x69, 0x74, 0x79)
+					// check for omitted fields
+					zb0003Len := uint32(2)
+					var zb0003Mask uint8 /* 2 bits */
+					_ = zb0003Mask
+					if z.Templates[za0001].Capacity.Set == false {
+						zb0003Len--
+						zb0003Mask |= 0x1
+					}
+					if z.Templates[za0001].Capacity.Value == 0 {
+						zb0003Len--
+						zb0003Mask |= 0x2
+					}
+					// variable map header, size zb0003Len
+					o = append(o, 0x80|uint8(zb0003Len))
+
+					// skip if no fields are to be emitted
+					if zb0003Len != 0 {
+						if (zb0003Mask & 0x1) == 0 { // if not omitted
+							// string "Set"
+							o = append(o, 0xa3, 0x53, 0x65, 0x74)
+							o = msgp.AppendBool(o, z.Templates[za0001].Capacity.Set)
+						}
+						if (zb0003Mask & 0x2) == 0 { // if not omitted
+							// string "Value"
+							o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+							o = msgp.AppendInt64(o, z.Templates[za0001].Capacity.Value)
+						}
+					}
+				}
+				if (zb0002Mask & 0x4) == 0 { // if not omitted
+					// string "Settings"
+					o = append(o, 0xa8, 0x53, 0x65, 0x74, 0x74, 0x69, 0x6e, 0x67, 0x73)
+					// check for omitted fields
+					zb0004Len := uint32(9)
+					var zb0004Mask uint16 /* 9 bits */
+					_ = zb0004Mask
+					if z.Templates[za0001].Settings.Lease == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x1
+					}
+					if z.Templates[za0001].Settings.MaxLease == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x2
+					}
+					if z.Templates[za0001].Settings.MaxHold == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x4
+					}
+					if z.Templates[za0001].Settings.Quarantine == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x8
+					}
+					if z.Templates[za0001].Settings.Idle == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x10
+					}
+					if z.Templates[za0001].Settings.GroupLimit == (semaphore.OptionalInt{}) {
+						zb0004Len--
+						zb0004Mask |= 0x20
+					}
+					if z.Templates[za0001].Settings.MaxWaiters == (semaphore.OptionalInt{}) {
+						zb0004Len--
+						zb0004Mask |= 0x40
+					}
+					if z.Templates[za0001].Settings.Rate == (semaphore.OptionalRate{}) {
+						zb0004Len--
+						zb0004Mask |= 0x80
+					}
+					if z.Templates[za0001].Settings.Budget == (semaphore.OptionalRate{}) {
+						zb0004Len--
+						zb0004Mask |= 0x100
+					}
+					// variable map header, size zb0004Len
+					o = append(o, 0x80|uint8(zb0004Len))
+
+					// skip if no fields are to be emitted
+					if zb0004Len != 0 {
+						if (zb0004Mask & 0x1) == 0 { // if not omitted
+							// string "Lease"
+							o = append(o, 0xa5, 0x4c, 0x65, 0x61, 0x73, 0x65)
+							// check for omitted fields
+							zb0005Len := uint32(2)
+							var zb0005Mask uint8 /* 2 bits */
+							_ = zb0005Mask
+							if z.Templates[za0001].Settings.Lease.Set == false {
+								zb0005Len--
+								zb0005Mask |= 0x1
+							}
+							if z.Templates[za0001].Settings.Lease.Value == 0 {
+								zb0005Len--
+								zb0005Mask |= 0x2
+							}
+							// variable map header, size zb0005Len
+							o = append(o, 0x80|uint8(zb0005Len))
+
+							// skip if no fields are to be emitted
+							if zb0005Len != 0 {
+								if (zb0005Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Settings.Lease.Set)
+								}
+								if (zb0005Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.Templates[za0001].Settings.Lease.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x2) == 0 { // if not omitted
+							// string "MaxLease"
+							o = append(o, 0xa8, 0x4d, 0x61, 0x78, 0x4c, 0x65, 0x61, 0x73, 0x65)
+							// check for omitted fields
+							zb0006Len := uint32(2)
+							var zb0006Mask uint8 /* 2 bits */
+							_ = zb0006Mask
+							if z.Templates[za0001].Settings.MaxLease.Set == false {
+								zb0006Len--
+								zb0006Mask |= 0x1
+							}
+							if z.Templates[za0001].Settings.MaxLease.Value == 0 {
+								zb0006Len--
+								zb0006Mask |= 0x2
+							}
+							// variable map header, size zb0006Len
+							o = append(o, 0x80|uint8(zb0006Len))
+
+							// skip if no fields are to be emitted
+							if zb0006Len != 0 {
+								if (zb0006Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Settings.MaxLease.Set)
+								}
+								if (zb0006Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.Templates[za0001].Settings.MaxLease.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x4) == 0 { // if not omitted
+							// string "MaxHold"
+							o = append(o, 0xa7, 0x4d, 0x61, 0x78, 0x48, 0x6f, 0x6c, 0x64)
+							// check for omitted fields
+							zb0007Len := uint32(2)
+							var zb0007Mask uint8 /* 2 bits */
+							_ = zb0007Mask
+							if z.Templates[za0001].Settings.MaxHold.Set == false {
+								zb0007Len--
+								zb0007Mask |= 0x1
+							}
+							if z.Templates[za0001].Settings.MaxHold.Value == 0 {
+								zb0007Len--
+								zb0007Mask |= 0x2
+							}
+							// variable map header, size zb0007Len
+							o = append(o, 0x80|uint8(zb0007Len))
+
+							// skip if no fields are to be emitted
+							if zb0007Len != 0 {
+								if (zb0007Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Settings.MaxHold.Set)
+								}
+								if (zb0007Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.Templates[za0001].Settings.MaxHold.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x8) == 0 { // if not omitted
+							// string "Quarantine"
+							o = append(o, 0xaa, 0x51, 0x75, 0x61, 0x72, 0x61, 0x6e, 0x74, 0x69, 0x6e, 0x65)
+							// check for omitted fields
+							zb0008Len := uint32(2)
+							var zb0008Mask uint8 /* 2 bits */
+							_ = zb0008Mask
+							if z.Templates[za0001].Settings.Quarantine.Set == false {
+								zb0008Len--
+								zb0008Mask |= 0x1
+							}
+							if z.Templates[za0001].Settings.Quarantine.Value == 0 {
+								zb0008Len--
+								zb0008Mask |= 0x2
+							}
+							// variable map header, size zb0008Len
+							o = append(o, 0x80|uint8(zb0008Len))
+
+							// skip if no fields are to be emitted
+							if zb0008Len != 0 {
+								if (zb0008Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Settings.Quarantine.Set)
+								}
+								if (zb0008Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.Templates[za0001].Settings.Quarantine.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x10) == 0 { // if not omitted
+							// string "Idle"
+							o = append(o, 0xa4, 0x49, 0x64, 0x6c, 0x65)
+							// check for omitted fields
+							zb0009Len := uint32(2)
+							var zb0009Mask uint8 /* 2 bits */
+							_ = zb0009Mask
+							if z.Templates[za0001].Settings.Idle.Set == false {
+								zb0009Len--
+								zb0009Mask |= 0x1
+							}
+							if z.Templates[za0001].Settings.Idle.Value == 0 {
+								zb0009Len--
+								zb0009Mask |= 0x2
+							}
+							// variable map header, size zb0009Len
+							o = append(o, 0x80|uint8(zb0009Len))
+
+							// skip if no fields are to be emitted
+							if zb0009Len != 0 {
+								if (zb0009Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Settings.Idle.Set)
+								}
+								if (zb0009Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.Templates[za0001].Settings.Idle.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x20) == 0 { // if not omitted
+							// string "GroupLimit"
+							o = append(o, 0xaa, 0x47, 0x72, 0x6f, 0x75, 0x70, 0x4c, 0x69, 0x6d, 0x69, 0x74)
+							// check for omitted fields
+							zb0010Len := uint32(2)
+							var zb0010Mask uint8 /* 2 bits */
+							_ = zb0010Mask
+							if z.Templates[za0001].Settings.GroupLimit.Set == false {
+								zb0010Len--
+								zb0010Mask |= 0x1
+							}
+							if z.Templates[za0001].Settings.GroupLimit.Value == 0 {
+								zb0010Len--
+								zb0010Mask |= 0x2
+							}
+							// variable map header, size zb0010Len
+							o = append(o, 0x80|uint8(zb0010Len))
+
+							// skip if no fields are to be emitted
+							if zb0010Len != 0 {
+								if (zb0010Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Settings.GroupLimit.Set)
+								}
+								if (zb0010Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Settings.GroupLimit.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x40) == 0 { // if not omitted
+							// string "MaxWaiters"
+							o = append(o, 0xaa, 0x4d, 0x61, 0x78, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
+							// check for omitted fields
+							zb0011Len := uint32(2)
+							var zb0011Mask uint8 /* 2 bits */
+							_ = zb0011Mask
+							if z.Templates[za0001].Settings.MaxWaiters.Set == false {
+								zb0011Len--
+								zb0011Mask |= 0x1
+							}
+							if z.Templates[za0001].Settings.MaxWaiters.Value == 0 {
+								zb0011Len--
+								zb0011Mask |= 0x2
+							}
+							// variable map header, size zb0011Len
+							o = append(o, 0x80|uint8(zb0011Len))
+
+							// skip if no fields are to be emitted
+							if zb0011Len != 0 {
+								if (zb0011Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Settings.MaxWaiters.Set)
+								}
+								if (zb0011Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Settings.MaxWaiters.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x80) == 0 { // if not omitted
+							// string "Rate"
+							o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+							// check for omitted fields
+							zb0012Len := uint32(4)
+							var zb0012Mask uint8 /* 4 bits */
+							_ = zb0012Mask
+							if z.Templates[za0001].Settings.Rate.Set == false {
+								zb0012Len--
+								zb0012Mask |= 0x1
+							}
+							if z.Templates[za0001].Settings.Rate.Amount == 0 {
+								zb0012Len--
+								zb0012Mask |= 0x2
+							}
+							if z.Templates[za0001].Settings.Rate.Period == 0 {
+								zb0012Len--
+								zb0012Mask |= 0x4
+							}
+							if z.Templates[za0001].Settings.Rate.Burst == 0 {
+								zb0012Len--
+								zb0012Mask |= 0x8
+							}
+							// variable map header, size zb0012Len
+							o = append(o, 0x80|uint8(zb0012Len))
+
+							// skip if no fields are to be emitted
+							if zb0012Len != 0 {
+								if (zb0012Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Settings.Rate.Set)
+								}
+								if (zb0012Mask & 0x2) == 0 { // if not omitted
+									// string "Amount"
+									o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Settings.Rate.Amount)
+								}
+								if (zb0012Mask & 0x4) == 0 { // if not omitted
+									// string "Period"
+									o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+									o = msgp.AppendDuration(o, z.Templates[za0001].Settings.Rate.Period)
+								}
+								if (zb0012Mask & 0x8) == 0 { // if not omitted
+									// string "Burst"
+									o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Settings.Rate.Burst)
+								}
+							}
+						}
+						if (zb0004Mask & 0x100) == 0 { // if not omitted
+							// string "Budget"
+							o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+							// check for omitted fields
+							zb0013Len := uint32(4)
+							var zb0013Mask uint8 /* 4 bits */
+							_ = zb0013Mask
+							if z.Templates[za0001].Settings.Budget.Set == false {
+								zb0013Len--
+								zb0013Mask |= 0x1
+							}
+							if z.Templates[za0001].Settings.Budget.Amount == 0 {
+								zb0013Len--
+								zb0013Mask |= 0x2
+							}
+							if z.Templates[za0001].Settings.Budget.Period == 0 {
+								zb0013Len--
+								zb0013Mask |= 0x4
+							}
+							if z.Templates[za0001].Settings.Budget.Burst == 0 {
+								zb0013Len--
+								zb0013Mask |= 0x8
+							}
+							// variable map header, size zb0013Len
+							o = append(o, 0x80|uint8(zb0013Len))
+
+							// skip if no fields are to be emitted
+							if zb0013Len != 0 {
+								if (zb0013Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Settings.Budget.Set)
+								}
+								if (zb0013Mask & 0x2) == 0 { // if not omitted
+									// string "Amount"
+									o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Settings.Budget.Amount)
+								}
+								if (zb0013Mask & 0x4) == 0 { // if not omitted
+									// string "Period"
+									o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+									o = msgp.AppendDuration(o, z.Templates[za0001].Settings.Budget.Period)
+								}
+								if (zb0013Mask & 0x8) == 0 { // if not omitted
+									// string "Burst"
+									o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Settings.Budget.Burst)
+								}
+							}
+						}
+					}
+				}
+				// string "Groups"
+				o = append(o, 0xa6, 0x47, 0x72, 0x6f, 0x75, 0x70, 0x73)
+				o = msgp.AppendArrayHeader(o, uint32(len(z.Templates[za0001].Groups)))
+				for za0002 := range z.Templates[za0001].Groups {
+					// check for omitted fields
+					zb0014Len := uint32(7)
+					var zb0014Mask uint8 /* 7 bits */
+					_ = zb0014Mask
+					if z.Templates[za0001].Groups[za0002].Key == "" {
+						zb0014Len--
+						zb0014Mask |= 0x1
+					}
+					if z.Templates[za0001].Groups[za0002].Group == "" {
+						zb0014Len--
+						zb0014Mask |= 0x2
+					}
+					if z.Templates[za0001].Groups[za0002].Reset == false {
+						zb0014Len--
+						zb0014Mask |= 0x4
+					}
+					if z.Templates[za0001].Groups[za0002].Limit == (semaphore.OptionalInt{}) {
+						zb0014Len--
+						zb0014Mask |= 0x8
+					}
+					if z.Templates[za0001].Groups[za0002].Weight == (semaphore.OptionalInt{}) {
+						zb0014Len--
+						zb0014Mask |= 0x10
+					}
+					if z.Templates[za0001].Groups[za0002].Rate == (semaphore.OptionalRate{}) {
+						zb0014Len--
+						zb0014Mask |= 0x20
+					}
+					if z.Templates[za0001].Groups[za0002].Budget == (semaphore.OptionalRate{}) {
+						zb0014Len--
+						zb0014Mask |= 0x40
+					}
+					// variable map header, size zb0014Len
+					o = append(o, 0x80|uint8(zb0014Len))
+
+					// skip if no fields are to be emitted
+					if zb0014Len != 0 {
+						if (zb0014Mask & 0x1) == 0 { // if not omitted
+							// string "Key"
+							o = append(o, 0xa3, 0x4b, 0x65, 0x79)
+							o = msgp.AppendString(o, z.Templates[za0001].Groups[za0002].Key)
+						}
+						if (zb0014Mask & 0x2) == 0 { // if not omitted
+							// string "Group"
+							o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
+							o = msgp.AppendString(o, z.Templates[za0001].Groups[za0002].Group)
+						}
+						if (zb0014Mask & 0x4) == 0 { // if not omitted
+							// string "Reset"
+							o = append(o, 0xa5, 0x52, 0x65, 0x73, 0x65, 0x74)
+							o = msgp.AppendBool(o, z.Templates[za0001].Groups[za0002].Reset)
+						}
+						if (zb0014Mask & 0x8) == 0 { // if not omitted
+							// string "Limit"
+							o = append(o, 0xa5, 0x4c, 0x69, 0x6d, 0x69, 0x74)
+							// check for omitted fields
+							zb0015Len := uint32(2)
+							var zb0015Mask uint8 /* 2 bits */
+							_ = zb0015Mask
+							if z.Templates[za0001].Groups[za0002].Limit.Set == false {
+								zb0015Len--
+								zb0015Mask |= 0x1
+							}
+							if z.Templates[za0001].Groups[za0002].Limit.Value == 0 {
+								zb0015Len--
+								zb0015Mask |= 0x2
+							}
+							// variable map header, size zb0015Len
+							o = append(o, 0x80|uint8(zb0015Len))
+
+							// skip if no fields are to be emitted
+							if zb0015Len != 0 {
+								if (zb0015Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Groups[za0002].Limit.Set)
+								}
+								if (zb0015Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Groups[za0002].Limit.Value)
+								}
+							}
+						}
+						if (zb0014Mask & 0x10) == 0 { // if not omitted
+							// string "Weight"
+							o = append(o, 0xa6, 0x57, 0x65, 0x69, 0x67, 0x68, 0x74)
+							// check for omitted fields
+							zb0016Len := uint32(2)
+							var zb0016Mask uint8 /* 2 bits */
+							_ = zb0016Mask
+							if z.Templates[za0001].Groups[za0002].Weight.Set == false {
+								zb0016Len--
+								zb0016Mask |= 0x1
+							}
+							if z.Templates[za0001].Groups[za0002].Weight.Value == 0 {
+								zb0016Len--
+								zb0016Mask |= 0x2
+							}
+							// variable map header, size zb0016Len
+							o = append(o, 0x80|uint8(zb0016Len))
+
+							// skip if no fields are to be emitted
+							if zb0016Len != 0 {
+								if (zb0016Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Groups[za0002].Weight.Set)
+								}
+								if (zb0016Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Groups[za0002].Weight.Value)
+								}
+							}
+						}
+						if (zb0014Mask & 0x20) == 0 { // if not omitted
+							// string "Rate"
+							o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+							// check for omitted fields
+							zb0017Len := uint32(4)
+							var zb0017Mask uint8 /* 4 bits */
+							_ = zb0017Mask
+							if z.Templates[za0001].Groups[za0002].Rate.Set == false {
+								zb0017Len--
+								zb0017Mask |= 0x1
+							}
+							if z.Templates[za0001].Groups[za0002].Rate.Amount == 0 {
+								zb0017Len--
+								zb0017Mask |= 0x2
+							}
+							if z.Templates[za0001].Groups[za0002].Rate.Period == 0 {
+								zb0017Len--
+								zb0017Mask |= 0x4
+							}
+							if z.Templates[za0001].Groups[za0002].Rate.Burst == 0 {
+								zb0017Len--
+								zb0017Mask |= 0x8
+							}
+							// variable map header, size zb0017Len
+							o = append(o, 0x80|uint8(zb0017Len))
+
+							// skip if no fields are to be emitted
+							if zb0017Len != 0 {
+								if (zb0017Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Groups[za0002].Rate.Set)
+								}
+								if (zb0017Mask & 0x2) == 0 { // if not omitted
+									// string "Amount"
+									o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Groups[za0002].Rate.Amount)
+								}
+								if (zb0017Mask & 0x4) == 0 { // if not omitted
+									// string "Period"
+									o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+									o = msgp.AppendDuration(o, z.Templates[za0001].Groups[za0002].Rate.Period)
+								}
+								if (zb0017Mask & 0x8) == 0 { // if not omitted
+									// string "Burst"
+									o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Groups[za0002].Rate.Burst)
+								}
+							}
+						}
+						if (zb0014Mask & 0x40) == 0 { // if not omitted
+							// string "Budget"
+							o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+							// check for omitted fields
+							zb0018Len := uint32(4)
+							var zb0018Mask uint8 /* 4 bits */
+							_ = zb0018Mask
+							if z.Templates[za0001].Groups[za0002].Budget.Set == false {
+								zb0018Len--
+								zb0018Mask |= 0x1
+							}
+							if z.Templates[za0001].Groups[za0002].Budget.Amount == 0 {
+								zb0018Len--
+								zb0018Mask |= 0x2
+							}
+							if z.Templates[za0001].Groups[za0002].Budget.Period == 0 {
+								zb0018Len--
+								zb0018Mask |= 0x4
+							}
+							if z.Templates[za0001].Groups[za0002].Budget.Burst == 0 {
+								zb0018Len--
+								zb0018Mask |= 0x8
+							}
+							// variable map header, size zb0018Len
+							o = append(o, 0x80|uint8(zb0018Len))
+
+							// skip if no fields are to be emitted
+							if zb0018Len != 0 {
+								if (zb0018Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.Templates[za0001].Groups[za0002].Budget.Set)
+								}
+								if (zb0018Mask & 0x2) == 0 { // if not omitted
+									// string "Amount"
+									o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Groups[za0002].Budget.Amount)
+								}
+								if (zb0018Mask & 0x4) == 0 { // if not omitted
+									// string "Period"
+									o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+									o = msgp.AppendDuration(o, z.Templates[za0001].Groups[za0002].Budget.Period)
+								}
+								if (zb0018Mask & 0x8) == 0 { // if not omitted
+									// string "Burst"
+									o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+									o = msgp.AppendInt64(o, z.Templates[za0001].Groups[za0002].Budget.Burst)
+								}
+							}
+						}
+					}
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StoreTemplates) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "1":
+			z.Clear, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Clear")
+				return
+			}
+		case "2":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Templates")
+				return
+			}
+			if cap(z.Templates) >= int(zb0002) {
+				z.Templates = (z.Templates)[:zb0002]
+			} else {
+				z.Templates = make([]semaphore.Template, zb0002)
+			}
+			for za0001 := range z.Templates {
+				var zb0003 uint32
+				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Templates", za0001)
+					return
+				}
+				for zb0003 > 0 {
+					zb0003--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Templates", za0001)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "ID":
+						z.Templates[za0001].ID, bts, err = msgp.ReadUint64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Templates", za0001, "ID")
+							return
+						}
+					case "Capacity":
+						var zb0004 uint32
+						zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Templates", za0001, "Capacity")
+							return
+						}
+						for zb0004 > 0 {
+							zb0004--
+							field, bts, err = msgp.ReadMapKeyZC(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Templates", za0001, "Capacity")
+								return
+							}
+							switch msgp.UnsafeString(field) {
+							case "Set":
+								z.Templates[za0001].Capacity.Set, bts, err = msgp.ReadBoolBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Capacity", "Set")
+									return
+								}
+							case "Value":
+								z.Templates[za0001].Capacity.Value, bts, err = msgp.ReadInt64Bytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Capacity", "Value")
+									return
+								}
+							default:
+								bts, err = msgp.Skip(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Capacity")
+									return
+								}
+							}
+						}
+					case "Settings":
+						var zb0005 uint32
+						zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Templates", za0001, "Settings")
+							return
+						}
+						for zb0005 > 0 {
+							zb0005--
+							field, bts, err = msgp.ReadMapKeyZC(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Templates", za0001, "Settings")
+								return
+							}
+							switch msgp.UnsafeString(field) {
+							case "Lease":
+								var zb0006 uint32
+								zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings", "Lease")
+									return
+								}
+								for zb0006 > 0 {
+									zb0006--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Settings", "Lease")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Templates[za0001].Settings.Lease.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Lease", "Set")
+											return
+										}
+									case "Value":
+										z.Templates[za0001].Settings.Lease.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Lease", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Lease")
+											return
+										}
+									}
+								}
+							case "MaxLease":
+								var zb0007 uint32
+								zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxLease")
+									return
+								}
+								for zb0007 > 0 {
+									zb0007--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxLease")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Templates[za0001].Settings.MaxLease.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxLease", "Set")
+											return
+										}
+									case "Value":
+										z.Templates[za0001].Settings.MaxLease.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxLease", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxLease")
+											return
+										}
+									}
+								}
+							case "MaxHold":
+								var zb0008 uint32
+								zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxHold")
+									return
+								}
+								for zb0008 > 0 {
+									zb0008--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxHold")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Templates[za0001].Settings.MaxHold.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxHold", "Set")
+											return
+										}
+									case "Value":
+										z.Templates[za0001].Settings.MaxHold.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxHold", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxHold")
+											return
+										}
+									}
+								}
+							case "Quarantine":
+								var zb0009 uint32
+								zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings", "Quarantine")
+									return
+								}
+								for zb0009 > 0 {
+									zb0009--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Settings", "Quarantine")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Templates[za0001].Settings.Quarantine.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Quarantine", "Set")
+											return
+										}
+									case "Value":
+										z.Templates[za0001].Settings.Quarantine.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Quarantine", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Quarantine")
+											return
+										}
+									}
+								}
+							case "Idle":
+								var zb0010 uint32
+								zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings", "Idle")
+									return
+								}
+								for zb0010 > 0 {
+									zb0010--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Settings", "Idle")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Templates[za0001].Settings.Idle.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Idle", "Set")
+											return
+										}
+									case "Value":
+										z.Templates[za0001].Settings.Idle.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Idle", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Idle")
+											return
+										}
+									}
+								}
+							case "GroupLimit":
+								var zb0011 uint32
+								zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings", "GroupLimit")
+									return
+								}
+								for zb0011 > 0 {
+									zb0011--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Settings", "GroupLimit")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Templates[za0001].Settings.GroupLimit.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "GroupLimit", "Set")
+											return
+										}
+									case "Value":
+										z.Templates[za0001].Settings.GroupLimit.Value, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "GroupLimit", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "GroupLimit")
+											return
+										}
+									}
+								}
+							case "MaxWaiters":
+								var zb0012 uint32
+								zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxWaiters")
+									return
+								}
+								for zb0012 > 0 {
+									zb0012--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxWaiters")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Templates[za0001].Settings.MaxWaiters.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxWaiters", "Set")
+											return
+										}
+									case "Value":
+										z.Templates[za0001].Settings.MaxWaiters.Value, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxWaiters", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "MaxWaiters")
+											return
+										}
+									}
+								}
+							case "Rate":
+								var zb0013 uint32
+								zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings", "Rate")
+									return
+								}
+								for zb0013 > 0 {
+									zb0013--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Settings", "Rate")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Templates[za0001].Settings.Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Rate", "Set")
+											return
+										}
+									case "Amount":
+										z.Templates[za0001].Settings.Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Rate", "Amount")
+											return
+										}
+									case "Period":
+										z.Templates[za0001].Settings.Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Rate", "Period")
+											return
+										}
+									case "Burst":
+										z.Templates[za0001].Settings.Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Rate", "Burst")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Rate")
+											return
+										}
+									}
+								}
+							case "Budget":
+								var zb0014 uint32
+								zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings", "Budget")
+									return
+								}
+								for zb0014 > 0 {
+									zb0014--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Settings", "Budget")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Templates[za0001].Settings.Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Budget", "Set")
+											return
+										}
+									case "Amount":
+										z.Templates[za0001].Settings.Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Budget", "Amount")
+											return
+										}
+									case "Period":
+										z.Templates[za0001].Settings.Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Budget", "Period")
+											return
+										}
+									case "Burst":
+										z.Templates[za0001].Settings.Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Budget", "Burst")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Settings", "Budget")
+											return
+										}
+									}
+								}
+							default:
+								bts, err = msgp.Skip(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Settings")
+									return
+								}
+							}
+						}
+					case "Groups":
+						var zb0015 uint32
+						zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Templates", za0001, "Groups")
+							return
+						}
+						if cap(z.Templates[za0001].Groups) >= int(zb0015) {
+							z.Templates[za0001].Groups = (z.Templates[za0001].Groups)[:zb0015]
+						} else {
+							z.Templates[za0001].Groups = make([]semaphore.SetGroup, zb0015)
+						}
+						for za0002 := range z.Templates[za0001].Groups {
+							var zb0016 uint32
+							zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002)
+								return
+							}
+							for zb0016 > 0 {
+								zb0016--
+								field, bts, err = msgp.ReadMapKeyZC(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002)
+									return
+								}
+								switch msgp.UnsafeString(field) {
+								case "Key":
+									z.Templates[za0001].Groups[za0002].Key, bts, err = msgp.ReadStringBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Key")
+										return
+									}
+								case "Group":
+									z.Templates[za0001].Groups[za0002].Group, bts, err = msgp.ReadStringBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Group")
+										return
+									}
+								case "Reset":
+									z.Templates[za0001].Groups[za0002].Reset, bts, err = msgp.ReadBoolBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Reset")
+										return
+									}
+								case "Limit":
+									var zb0017 uint32
+									zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Limit")
+										return
+									}
+									for zb0017 > 0 {
+										zb0017--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Limit")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.Templates[za0001].Groups[za0002].Limit.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Limit", "Set")
+												return
+											}
+										case "Value":
+											z.Templates[za0001].Groups[za0002].Limit.Value, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Limit", "Value")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Limit")
+												return
+											}
+										}
+									}
+								case "Weight":
+									var zb0018 uint32
+									zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Weight")
+										return
+									}
+									for zb0018 > 0 {
+										zb0018--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Weight")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.Templates[za0001].Groups[za0002].Weight.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Weight", "Set")
+												return
+											}
+										case "Value":
+											z.Templates[za0001].Groups[za0002].Weight.Value, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Weight", "Value")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Weight")
+												return
+											}
+										}
+									}
+								case "Rate":
+									var zb0019 uint32
+									zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Rate")
+										return
+									}
+									for zb0019 > 0 {
+										zb0019--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Rate")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.Templates[za0001].Groups[za0002].Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Rate", "Set")
+												return
+											}
+										case "Amount":
+											z.Templates[za0001].Groups[za0002].Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Rate", "Amount")
+												return
+											}
+										case "Period":
+											z.Templates[za0001].Groups[za0002].Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Rate", "Period")
+												return
+											}
+										case "Burst":
+											z.Templates[za0001].Groups[za0002].Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Rate", "Burst")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Rate")
+												return
+											}
+										}
+									}
+								case "Budget":
+									var zb0020 uint32
+									zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Budget")
+										return
+									}
+									for zb0020 > 0 {
+										zb0020--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Budget")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.Templates[za0001].Groups[za0002].Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Budget", "Set")
+												return
+											}
+										case "Amount":
+											z.Templates[za0001].Groups[za0002].Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Budget", "Amount")
+												return
+											}
+										case "Period":
+											z.Templates[za0001].Groups[za0002].Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Budget", "Period")
+												return
+											}
+										case "Burst":
+											z.Templates[za0001].Groups[za0002].Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Budget", "Burst")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "Budget")
+												return
+											}
+										}
+									}
+								default:
+									bts, err = msgp.Skip(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002)
+										return
+									}
+								}
+							}
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Templates", za0001)
+							return
+						}
+					}
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *StoreTemplates) Msgsize() (s int) {
+	s = 1 + 2 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Templates {
+		s += 1 + 3 + msgp.Uint64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + msgp.ArrayHeaderSize
+		for za0002 := range z.Templates[za0001].Groups {
+			s += 1 + 4 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
+		}
+	}
 	return
 }
 
@@ -5757,8 +7132,8 @@ func (z *replyMessage) Msgsize() (s int) {
 func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.Create == nil {
 		zb0001Len--
@@ -5835,6 +7210,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.LoadChunk == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000
+	}
+	if z.StoreTemplates == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -7429,8 +8808,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						// string "1"
 						o = append(o, 0xa1, 0x31)
 						// check for omitted fields
-						zb0041Len := uint32(17)
-						var zb0041Mask uint32 /* 17 bits */
+						zb0041Len := uint32(16)
+						var zb0041Mask uint16 /* 16 bits */
 						_ = zb0041Mask
 						if z.Resume.Acquire.Key == "" {
 							zb0041Len--
@@ -7468,37 +8847,33 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							zb0041Len--
 							zb0041Mask |= 0x100
 						}
-						if z.Resume.Acquire.DefaultCapacity == false {
+						if z.Resume.Acquire.Label == "" {
 							zb0041Len--
 							zb0041Mask |= 0x200
 						}
-						if z.Resume.Acquire.Label == "" {
+						if z.Resume.Acquire.NewToken == false {
 							zb0041Len--
 							zb0041Mask |= 0x400
 						}
-						if z.Resume.Acquire.NewToken == false {
+						if z.Resume.Acquire.Owner == "" {
 							zb0041Len--
 							zb0041Mask |= 0x800
 						}
-						if z.Resume.Acquire.Owner == "" {
+						if z.Resume.Acquire.Group == "" {
 							zb0041Len--
 							zb0041Mask |= 0x1000
 						}
-						if z.Resume.Acquire.Group == "" {
+						if z.Resume.Acquire.Priority == 0 {
 							zb0041Len--
 							zb0041Mask |= 0x2000
 						}
-						if z.Resume.Acquire.Priority == 0 {
+						if z.Resume.Acquire.MaxWaiters == 0 {
 							zb0041Len--
 							zb0041Mask |= 0x4000
 						}
-						if z.Resume.Acquire.MaxWaiters == 0 {
-							zb0041Len--
-							zb0041Mask |= 0x8000
-						}
 						if z.Resume.Acquire.Cost == 0 {
 							zb0041Len--
-							zb0041Mask |= 0x10000
+							zb0041Mask |= 0x8000
 						}
 						// variable map header, size zb0041Len
 						o = msgp.AppendMapHeader(o, zb0041Len)
@@ -7551,41 +8926,36 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								o = msgp.AppendInt64(o, z.Resume.Acquire.Capacity)
 							}
 							if (zb0041Mask & 0x200) == 0 { // if not omitted
-								// string "DefaultCapacity"
-								o = append(o, 0xaf, 0x44, 0x65, 0x66, 0x61, 0x75, 0x6c, 0x74, 0x43, 0x61, 0x70, 0x61, 0x63, 0x69, 0x74, 0x79)
-								o = msgp.AppendBool(o, z.Resume.Acquire.DefaultCapacity)
-							}
-							if (zb0041Mask & 0x400) == 0 { // if not omitted
 								// string "Label"
 								o = append(o, 0xa5, 0x4c, 0x61, 0x62, 0x65, 0x6c)
 								o = msgp.AppendString(o, z.Resume.Acquire.Label)
 							}
-							if (zb0041Mask & 0x800) == 0 { // if not omitted
+							if (zb0041Mask & 0x400) == 0 { // if not omitted
 								// string "NewToken"
 								o = append(o, 0xa8, 0x4e, 0x65, 0x77, 0x54, 0x6f, 0x6b, 0x65, 0x6e)
 								o = msgp.AppendBool(o, z.Resume.Acquire.NewToken)
 							}
-							if (zb0041Mask & 0x1000) == 0 { // if not omitted
+							if (zb0041Mask & 0x800) == 0 { // if not omitted
 								// string "Owner"
 								o = append(o, 0xa5, 0x4f, 0x77, 0x6e, 0x65, 0x72)
 								o = msgp.AppendString(o, z.Resume.Acquire.Owner)
 							}
-							if (zb0041Mask & 0x2000) == 0 { // if not omitted
+							if (zb0041Mask & 0x1000) == 0 { // if not omitted
 								// string "Group"
 								o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
 								o = msgp.AppendString(o, z.Resume.Acquire.Group)
 							}
-							if (zb0041Mask & 0x4000) == 0 { // if not omitted
+							if (zb0041Mask & 0x2000) == 0 { // if not omitted
 								// string "Priority"
 								o = append(o, 0xa8, 0x50, 0x72, 0x69, 0x6f, 0x72, 0x69, 0x74, 0x79)
 								o = msgp.AppendDuration(o, z.Resume.Acquire.Priority)
 							}
-							if (zb0041Mask & 0x8000) == 0 { // if not omitted
+							if (zb0041Mask & 0x4000) == 0 { // if not omitted
 								// string "MaxWaiters"
 								o = append(o, 0xaa, 0x4d, 0x61, 0x78, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
 								o = msgp.AppendInt64(o, z.Resume.Acquire.MaxWaiters)
 							}
-							if (zb0041Mask & 0x10000) == 0 { // if not omitted
+							if (zb0041Mask & 0x8000) == 0 { // if not omitted
 								// string "Cost"
 								o = append(o, 0xa4, 0x43, 0x6f, 0x73, 0x74)
 								o = msgp.AppendInt64(o, z.Resume.Acquire.Cost)
@@ -7655,6 +9025,693 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						// string "3"
 						o = append(o, 0xa1, 0x33)
 						o = msgp.AppendBool(o, z.LoadChunk.Force)
+					}
+				}
+			}
+		}
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "19"
+			o = append(o, 0xa2, 0x31, 0x39)
+			if z.StoreTemplates == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0044Len := uint32(2)
+				var zb0044Mask uint8 /* 2 bits */
+				_ = zb0044Mask
+				if z.StoreTemplates.Clear == false {
+					zb0044Len--
+					zb0044Mask |= 0x1
+				}
+				// variable map header, size zb0044Len
+				o = append(o, 0x80|uint8(zb0044Len))
+
+				// skip if no fields are to be emitted
+				if zb0044Len != 0 {
+					if (zb0044Mask & 0x1) == 0 { // if not omitted
+						// string "1"
+						o = append(o, 0xa1, 0x31)
+						o = msgp.AppendBool(o, z.StoreTemplates.Clear)
+					}
+					// string "2"
+					o = append(o, 0xa1, 0x32)
+					o = msgp.AppendArrayHeader(o, uint32(len(z.StoreTemplates.Templates)))
+					for za0001 := range z.StoreTemplates.Templates {
+						// check for omitted fields
+						zb0045Len := uint32(4)
+						var zb0045Mask uint8 /* 4 bits */
+						_ = zb0045Mask
+						if z.StoreTemplates.Templates[za0001].ID == 0 {
+							zb0045Len--
+							zb0045Mask |= 0x1
+						}
+						if z.StoreTemplates.Templates[za0001].Capacity == (semaphore.OptionalInt{}) {
+							zb0045Len--
+							zb0045Mask |= 0x2
+						}
+						if z.StoreTemplates.Templates[za0001].Settings == (semaphore.Settings{}) {
+							zb0045Len--
+							zb0045Mask |= 0x4
+						}
+						// variable map header, size zb0045Len
+						o = append(o, 0x80|uint8(zb0045Len))
+
+						// skip if no fields are to be emitted
+						if zb0045Len != 0 {
+							if (zb0045Mask & 0x1) == 0 { // if not omitted
+								// string "ID"
+								o = append(o, 0xa2, 0x49, 0x44)
+								o = msgp.AppendUint64(o, z.StoreTemplates.Templates[za0001].ID)
+							}
+							if (zb0045Mask & 0x2) == 0 { // if not omitted
+								// string "Capacity"
+								o = append(o, 0xa8, 0x43, 0x61, 0x70, 0x61, 0x63, 0x69, 0x74, 0x79)
+								// check for omitted fields
+								zb0046Len := uint32(2)
+								var zb0046Mask uint8 /* 2 bits */
+								_ = zb0046Mask
+								if z.StoreTemplates.Templates[za0001].Capacity.Set == false {
+									zb0046Len--
+									zb0046Mask |= 0x1
+								}
+								if z.StoreTemplates.Templates[za0001].Capacity.Value == 0 {
+									zb0046Len--
+									zb0046Mask |= 0x2
+								}
+								// variable map header, size zb0046Len
+								o = append(o, 0x80|uint8(zb0046Len))
+
+								// skip if no fields are to be emitted
+								if zb0046Len != 0 {
+									if (zb0046Mask & 0x1) == 0 { // if not omitted
+										// string "Set"
+										o = append(o, 0xa3, 0x53, 0x65, 0x74)
+										o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Capacity.Set)
+									}
+									if (zb0046Mask & 0x2) == 0 { // if not omitted
+										// string "Value"
+										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+										o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Capacity.Value)
+									}
+								}
+							}
+							if (zb0045Mask & 0x4) == 0 { // if not omitted
+								// string "Settings"
+								o = append(o, 0xa8, 0x53, 0x65, 0x74, 0x74, 0x69, 0x6e, 0x67, 0x73)
+								// check for omitted fields
+								zb0047Len := uint32(9)
+								var zb0047Mask uint16 /* 9 bits */
+								_ = zb0047Mask
+								if z.StoreTemplates.Templates[za0001].Settings.Lease == (semaphore.OptionalDuration{}) {
+									zb0047Len--
+									zb0047Mask |= 0x1
+								}
+								if z.StoreTemplates.Templates[za0001].Settings.MaxLease == (semaphore.OptionalDuration{}) {
+									zb0047Len--
+									zb0047Mask |= 0x2
+								}
+								if z.StoreTemplates.Templates[za0001].Settings.MaxHold == (semaphore.OptionalDuration{}) {
+									zb0047Len--
+									zb0047Mask |= 0x4
+								}
+								if z.StoreTemplates.Templates[za0001].Settings.Quarantine == (semaphore.OptionalDuration{}) {
+									zb0047Len--
+									zb0047Mask |= 0x8
+								}
+								if z.StoreTemplates.Templates[za0001].Settings.Idle == (semaphore.OptionalDuration{}) {
+									zb0047Len--
+									zb0047Mask |= 0x10
+								}
+								if z.StoreTemplates.Templates[za0001].Settings.GroupLimit == (semaphore.OptionalInt{}) {
+									zb0047Len--
+									zb0047Mask |= 0x20
+								}
+								if z.StoreTemplates.Templates[za0001].Settings.MaxWaiters == (semaphore.OptionalInt{}) {
+									zb0047Len--
+									zb0047Mask |= 0x40
+								}
+								if z.StoreTemplates.Templates[za0001].Settings.Rate == (semaphore.OptionalRate{}) {
+									zb0047Len--
+									zb0047Mask |= 0x80
+								}
+								if z.StoreTemplates.Templates[za0001].Settings.Budget == (semaphore.OptionalRate{}) {
+									zb0047Len--
+									zb0047Mask |= 0x100
+								}
+								// variable map header, size zb0047Len
+								o = append(o, 0x80|uint8(zb0047Len))
+
+								// skip if no fields are to be emitted
+								if zb0047Len != 0 {
+									if (zb0047Mask & 0x1) == 0 { // if not omitted
+										// string "Lease"
+										o = append(o, 0xa5, 0x4c, 0x65, 0x61, 0x73, 0x65)
+										// check for omitted fields
+										zb0048Len := uint32(2)
+										var zb0048Mask uint8 /* 2 bits */
+										_ = zb0048Mask
+										if z.StoreTemplates.Templates[za0001].Settings.Lease.Set == false {
+											zb0048Len--
+											zb0048Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.Lease.Value == 0 {
+											zb0048Len--
+											zb0048Mask |= 0x2
+										}
+										// variable map header, size zb0048Len
+										o = append(o, 0x80|uint8(zb0048Len))
+
+										// skip if no fields are to be emitted
+										if zb0048Len != 0 {
+											if (zb0048Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Settings.Lease.Set)
+											}
+											if (zb0048Mask & 0x2) == 0 { // if not omitted
+												// string "Value"
+												o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+												o = msgp.AppendDuration(o, z.StoreTemplates.Templates[za0001].Settings.Lease.Value)
+											}
+										}
+									}
+									if (zb0047Mask & 0x2) == 0 { // if not omitted
+										// string "MaxLease"
+										o = append(o, 0xa8, 0x4d, 0x61, 0x78, 0x4c, 0x65, 0x61, 0x73, 0x65)
+										// check for omitted fields
+										zb0049Len := uint32(2)
+										var zb0049Mask uint8 /* 2 bits */
+										_ = zb0049Mask
+										if z.StoreTemplates.Templates[za0001].Settings.MaxLease.Set == false {
+											zb0049Len--
+											zb0049Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.MaxLease.Value == 0 {
+											zb0049Len--
+											zb0049Mask |= 0x2
+										}
+										// variable map header, size zb0049Len
+										o = append(o, 0x80|uint8(zb0049Len))
+
+										// skip if no fields are to be emitted
+										if zb0049Len != 0 {
+											if (zb0049Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Settings.MaxLease.Set)
+											}
+											if (zb0049Mask & 0x2) == 0 { // if not omitted
+												// string "Value"
+												o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+												o = msgp.AppendDuration(o, z.StoreTemplates.Templates[za0001].Settings.MaxLease.Value)
+											}
+										}
+									}
+									if (zb0047Mask & 0x4) == 0 { // if not omitted
+										// string "MaxHold"
+										o = append(o, 0xa7, 0x4d, 0x61, 0x78, 0x48, 0x6f, 0x6c, 0x64)
+										// check for omitted fields
+										zb0050Len := uint32(2)
+										var zb0050Mask uint8 /* 2 bits */
+										_ = zb0050Mask
+										if z.StoreTemplates.Templates[za0001].Settings.MaxHold.Set == false {
+											zb0050Len--
+											zb0050Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.MaxHold.Value == 0 {
+											zb0050Len--
+											zb0050Mask |= 0x2
+										}
+										// variable map header, size zb0050Len
+										o = append(o, 0x80|uint8(zb0050Len))
+
+										// skip if no fields are to be emitted
+										if zb0050Len != 0 {
+											if (zb0050Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Settings.MaxHold.Set)
+											}
+											if (zb0050Mask & 0x2) == 0 { // if not omitted
+												// string "Value"
+												o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+												o = msgp.AppendDuration(o, z.StoreTemplates.Templates[za0001].Settings.MaxHold.Value)
+											}
+										}
+									}
+									if (zb0047Mask & 0x8) == 0 { // if not omitted
+										// string "Quarantine"
+										o = append(o, 0xaa, 0x51, 0x75, 0x61, 0x72, 0x61, 0x6e, 0x74, 0x69, 0x6e, 0x65)
+										// check for omitted fields
+										zb0051Len := uint32(2)
+										var zb0051Mask uint8 /* 2 bits */
+										_ = zb0051Mask
+										if z.StoreTemplates.Templates[za0001].Settings.Quarantine.Set == false {
+											zb0051Len--
+											zb0051Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.Quarantine.Value == 0 {
+											zb0051Len--
+											zb0051Mask |= 0x2
+										}
+										// variable map header, size zb0051Len
+										o = append(o, 0x80|uint8(zb0051Len))
+
+										// skip if no fields are to be emitted
+										if zb0051Len != 0 {
+											if (zb0051Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Settings.Quarantine.Set)
+											}
+											if (zb0051Mask & 0x2) == 0 { // if not omitted
+												// string "Value"
+												o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+												o = msgp.AppendDuration(o, z.StoreTemplates.Templates[za0001].Settings.Quarantine.Value)
+											}
+										}
+									}
+									if (zb0047Mask & 0x10) == 0 { // if not omitted
+										// string "Idle"
+										o = append(o, 0xa4, 0x49, 0x64, 0x6c, 0x65)
+										// check for omitted fields
+										zb0052Len := uint32(2)
+										var zb0052Mask uint8 /* 2 bits */
+										_ = zb0052Mask
+										if z.StoreTemplates.Templates[za0001].Settings.Idle.Set == false {
+											zb0052Len--
+											zb0052Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.Idle.Value == 0 {
+											zb0052Len--
+											zb0052Mask |= 0x2
+										}
+										// variable map header, size zb0052Len
+										o = append(o, 0x80|uint8(zb0052Len))
+
+										// skip if no fields are to be emitted
+										if zb0052Len != 0 {
+											if (zb0052Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Settings.Idle.Set)
+											}
+											if (zb0052Mask & 0x2) == 0 { // if not omitted
+												// string "Value"
+												o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+												o = msgp.AppendDuration(o, z.StoreTemplates.Templates[za0001].Settings.Idle.Value)
+											}
+										}
+									}
+									if (zb0047Mask & 0x20) == 0 { // if not omitted
+										// string "GroupLimit"
+										o = append(o, 0xaa, 0x47, 0x72, 0x6f, 0x75, 0x70, 0x4c, 0x69, 0x6d, 0x69, 0x74)
+										// check for omitted fields
+										zb0053Len := uint32(2)
+										var zb0053Mask uint8 /* 2 bits */
+										_ = zb0053Mask
+										if z.StoreTemplates.Templates[za0001].Settings.GroupLimit.Set == false {
+											zb0053Len--
+											zb0053Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.GroupLimit.Value == 0 {
+											zb0053Len--
+											zb0053Mask |= 0x2
+										}
+										// variable map header, size zb0053Len
+										o = append(o, 0x80|uint8(zb0053Len))
+
+										// skip if no fields are to be emitted
+										if zb0053Len != 0 {
+											if (zb0053Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Settings.GroupLimit.Set)
+											}
+											if (zb0053Mask & 0x2) == 0 { // if not omitted
+												// string "Value"
+												o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Settings.GroupLimit.Value)
+											}
+										}
+									}
+									if (zb0047Mask & 0x40) == 0 { // if not omitted
+										// string "MaxWaiters"
+										o = append(o, 0xaa, 0x4d, 0x61, 0x78, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
+										// check for omitted fields
+										zb0054Len := uint32(2)
+										var zb0054Mask uint8 /* 2 bits */
+										_ = zb0054Mask
+										if z.StoreTemplates.Templates[za0001].Settings.MaxWaiters.Set == false {
+											zb0054Len--
+											zb0054Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.MaxWaiters.Value == 0 {
+											zb0054Len--
+											zb0054Mask |= 0x2
+										}
+										// variable map header, size zb0054Len
+										o = append(o, 0x80|uint8(zb0054Len))
+
+										// skip if no fields are to be emitted
+										if zb0054Len != 0 {
+											if (zb0054Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Settings.MaxWaiters.Set)
+											}
+											if (zb0054Mask & 0x2) == 0 { // if not omitted
+												// string "Value"
+												o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Settings.MaxWaiters.Value)
+											}
+										}
+									}
+									if (zb0047Mask & 0x80) == 0 { // if not omitted
+										// string "Rate"
+										o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+										// check for omitted fields
+										zb0055Len := uint32(4)
+										var zb0055Mask uint8 /* 4 bits */
+										_ = zb0055Mask
+										if z.StoreTemplates.Templates[za0001].Settings.Rate.Set == false {
+											zb0055Len--
+											zb0055Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.Rate.Amount == 0 {
+											zb0055Len--
+											zb0055Mask |= 0x2
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.Rate.Period == 0 {
+											zb0055Len--
+											zb0055Mask |= 0x4
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.Rate.Burst == 0 {
+											zb0055Len--
+											zb0055Mask |= 0x8
+										}
+										// variable map header, size zb0055Len
+										o = append(o, 0x80|uint8(zb0055Len))
+
+										// skip if no fields are to be emitted
+										if zb0055Len != 0 {
+											if (zb0055Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Settings.Rate.Set)
+											}
+											if (zb0055Mask & 0x2) == 0 { // if not omitted
+												// string "Amount"
+												o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Settings.Rate.Amount)
+											}
+											if (zb0055Mask & 0x4) == 0 { // if not omitted
+												// string "Period"
+												o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+												o = msgp.AppendDuration(o, z.StoreTemplates.Templates[za0001].Settings.Rate.Period)
+											}
+											if (zb0055Mask & 0x8) == 0 { // if not omitted
+												// string "Burst"
+												o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Settings.Rate.Burst)
+											}
+										}
+									}
+									if (zb0047Mask & 0x100) == 0 { // if not omitted
+										// string "Budget"
+										o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+										// check for omitted fields
+										zb0056Len := uint32(4)
+										var zb0056Mask uint8 /* 4 bits */
+										_ = zb0056Mask
+										if z.StoreTemplates.Templates[za0001].Settings.Budget.Set == false {
+											zb0056Len--
+											zb0056Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.Budget.Amount == 0 {
+											zb0056Len--
+											zb0056Mask |= 0x2
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.Budget.Period == 0 {
+											zb0056Len--
+											zb0056Mask |= 0x4
+										}
+										if z.StoreTemplates.Templates[za0001].Settings.Budget.Burst == 0 {
+											zb0056Len--
+											zb0056Mask |= 0x8
+										}
+										// variable map header, size zb0056Len
+										o = append(o, 0x80|uint8(zb0056Len))
+
+										// skip if no fields are to be emitted
+										if zb0056Len != 0 {
+											if (zb0056Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Settings.Budget.Set)
+											}
+											if (zb0056Mask & 0x2) == 0 { // if not omitted
+												// string "Amount"
+												o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Settings.Budget.Amount)
+											}
+											if (zb0056Mask & 0x4) == 0 { // if not omitted
+												// string "Period"
+												o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+												o = msgp.AppendDuration(o, z.StoreTemplates.Templates[za0001].Settings.Budget.Period)
+											}
+											if (zb0056Mask & 0x8) == 0 { // if not omitted
+												// string "Burst"
+												o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Settings.Budget.Burst)
+											}
+										}
+									}
+								}
+							}
+							// string "Groups"
+							o = append(o, 0xa6, 0x47, 0x72, 0x6f, 0x75, 0x70, 0x73)
+							o = msgp.AppendArrayHeader(o, uint32(len(z.StoreTemplates.Templates[za0001].Groups)))
+							for za0002 := range z.StoreTemplates.Templates[za0001].Groups {
+								// check for omitted fields
+								zb0057Len := uint32(7)
+								var zb0057Mask uint8 /* 7 bits */
+								_ = zb0057Mask
+								if z.StoreTemplates.Templates[za0001].Groups[za0002].Key == "" {
+									zb0057Len--
+									zb0057Mask |= 0x1
+								}
+								if z.StoreTemplates.Templates[za0001].Groups[za0002].Group == "" {
+									zb0057Len--
+									zb0057Mask |= 0x2
+								}
+								if z.StoreTemplates.Templates[za0001].Groups[za0002].Reset == false {
+									zb0057Len--
+									zb0057Mask |= 0x4
+								}
+								if z.StoreTemplates.Templates[za0001].Groups[za0002].Limit == (semaphore.OptionalInt{}) {
+									zb0057Len--
+									zb0057Mask |= 0x8
+								}
+								if z.StoreTemplates.Templates[za0001].Groups[za0002].Weight == (semaphore.OptionalInt{}) {
+									zb0057Len--
+									zb0057Mask |= 0x10
+								}
+								if z.StoreTemplates.Templates[za0001].Groups[za0002].Rate == (semaphore.OptionalRate{}) {
+									zb0057Len--
+									zb0057Mask |= 0x20
+								}
+								if z.StoreTemplates.Templates[za0001].Groups[za0002].Budget == (semaphore.OptionalRate{}) {
+									zb0057Len--
+									zb0057Mask |= 0x40
+								}
+								// variable map header, size zb0057Len
+								o = append(o, 0x80|uint8(zb0057Len))
+
+								// skip if no fields are to be emitted
+								if zb0057Len != 0 {
+									if (zb0057Mask & 0x1) == 0 { // if not omitted
+										// string "Key"
+										o = append(o, 0xa3, 0x4b, 0x65, 0x79)
+										o = msgp.AppendString(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Key)
+									}
+									if (zb0057Mask & 0x2) == 0 { // if not omitted
+										// string "Group"
+										o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
+										o = msgp.AppendString(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Group)
+									}
+									if (zb0057Mask & 0x4) == 0 { // if not omitted
+										// string "Reset"
+										o = append(o, 0xa5, 0x52, 0x65, 0x73, 0x65, 0x74)
+										o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Reset)
+									}
+									if (zb0057Mask & 0x8) == 0 { // if not omitted
+										// string "Limit"
+										o = append(o, 0xa5, 0x4c, 0x69, 0x6d, 0x69, 0x74)
+										// check for omitted fields
+										zb0058Len := uint32(2)
+										var zb0058Mask uint8 /* 2 bits */
+										_ = zb0058Mask
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Limit.Set == false {
+											zb0058Len--
+											zb0058Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Limit.Value == 0 {
+											zb0058Len--
+											zb0058Mask |= 0x2
+										}
+										// variable map header, size zb0058Len
+										o = append(o, 0x80|uint8(zb0058Len))
+
+										// skip if no fields are to be emitted
+										if zb0058Len != 0 {
+											if (zb0058Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Limit.Set)
+											}
+											if (zb0058Mask & 0x2) == 0 { // if not omitted
+												// string "Value"
+												o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Limit.Value)
+											}
+										}
+									}
+									if (zb0057Mask & 0x10) == 0 { // if not omitted
+										// string "Weight"
+										o = append(o, 0xa6, 0x57, 0x65, 0x69, 0x67, 0x68, 0x74)
+										// check for omitted fields
+										zb0059Len := uint32(2)
+										var zb0059Mask uint8 /* 2 bits */
+										_ = zb0059Mask
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Weight.Set == false {
+											zb0059Len--
+											zb0059Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Weight.Value == 0 {
+											zb0059Len--
+											zb0059Mask |= 0x2
+										}
+										// variable map header, size zb0059Len
+										o = append(o, 0x80|uint8(zb0059Len))
+
+										// skip if no fields are to be emitted
+										if zb0059Len != 0 {
+											if (zb0059Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Weight.Set)
+											}
+											if (zb0059Mask & 0x2) == 0 { // if not omitted
+												// string "Value"
+												o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Weight.Value)
+											}
+										}
+									}
+									if (zb0057Mask & 0x20) == 0 { // if not omitted
+										// string "Rate"
+										o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+										// check for omitted fields
+										zb0060Len := uint32(4)
+										var zb0060Mask uint8 /* 4 bits */
+										_ = zb0060Mask
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Set == false {
+											zb0060Len--
+											zb0060Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Amount == 0 {
+											zb0060Len--
+											zb0060Mask |= 0x2
+										}
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Period == 0 {
+											zb0060Len--
+											zb0060Mask |= 0x4
+										}
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Burst == 0 {
+											zb0060Len--
+											zb0060Mask |= 0x8
+										}
+										// variable map header, size zb0060Len
+										o = append(o, 0x80|uint8(zb0060Len))
+
+										// skip if no fields are to be emitted
+										if zb0060Len != 0 {
+											if (zb0060Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Set)
+											}
+											if (zb0060Mask & 0x2) == 0 { // if not omitted
+												// string "Amount"
+												o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Amount)
+											}
+											if (zb0060Mask & 0x4) == 0 { // if not omitted
+												// string "Period"
+												o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+												o = msgp.AppendDuration(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Period)
+											}
+											if (zb0060Mask & 0x8) == 0 { // if not omitted
+												// string "Burst"
+												o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Burst)
+											}
+										}
+									}
+									if (zb0057Mask & 0x40) == 0 { // if not omitted
+										// string "Budget"
+										o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+										// check for omitted fields
+										zb0061Len := uint32(4)
+										var zb0061Mask uint8 /* 4 bits */
+										_ = zb0061Mask
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Set == false {
+											zb0061Len--
+											zb0061Mask |= 0x1
+										}
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Amount == 0 {
+											zb0061Len--
+											zb0061Mask |= 0x2
+										}
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Period == 0 {
+											zb0061Len--
+											zb0061Mask |= 0x4
+										}
+										if z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Burst == 0 {
+											zb0061Len--
+											zb0061Mask |= 0x8
+										}
+										// variable map header, size zb0061Len
+										o = append(o, 0x80|uint8(zb0061Len))
+
+										// skip if no fields are to be emitted
+										if zb0061Len != 0 {
+											if (zb0061Mask & 0x1) == 0 { // if not omitted
+												// string "Set"
+												o = append(o, 0xa3, 0x53, 0x65, 0x74)
+												o = msgp.AppendBool(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Set)
+											}
+											if (zb0061Mask & 0x2) == 0 { // if not omitted
+												// string "Amount"
+												o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Amount)
+											}
+											if (zb0061Mask & 0x4) == 0 { // if not omitted
+												// string "Period"
+												o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+												o = msgp.AppendDuration(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Period)
+											}
+											if (zb0061Mask & 0x8) == 0 { // if not omitted
+												// string "Burst"
+												o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Burst)
+											}
+										}
+									}
+								}
+							}
+						}
 					}
 				}
 			}
@@ -9407,12 +11464,6 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									err = msgp.WrapError(err, "Resume", "Acquire", "Capacity")
 									return
 								}
-							case "DefaultCapacity":
-								z.Resume.Acquire.DefaultCapacity, bts, err = msgp.ReadBoolBytes(bts)
-								if err != nil {
-									err = msgp.WrapError(err, "Resume", "Acquire", "DefaultCapacity")
-									return
-								}
 							case "Label":
 								z.Resume.Acquire.Label, bts, err = msgp.ReadStringBytes(bts)
 								if err != nil {
@@ -9579,6 +11630,703 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
+		case "19":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.StoreTemplates = nil
+			} else {
+				if z.StoreTemplates == nil {
+					z.StoreTemplates = new(StoreTemplates)
+				}
+				var zb0045 uint32
+				zb0045, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "StoreTemplates")
+					return
+				}
+				for zb0045 > 0 {
+					zb0045--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "StoreTemplates")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "1":
+						z.StoreTemplates.Clear, bts, err = msgp.ReadBoolBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "StoreTemplates", "Clear")
+							return
+						}
+					case "2":
+						var zb0046 uint32
+						zb0046, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "StoreTemplates", "Templates")
+							return
+						}
+						if cap(z.StoreTemplates.Templates) >= int(zb0046) {
+							z.StoreTemplates.Templates = (z.StoreTemplates.Templates)[:zb0046]
+						} else {
+							z.StoreTemplates.Templates = make([]semaphore.Template, zb0046)
+						}
+						for za0001 := range z.StoreTemplates.Templates {
+							var zb0047 uint32
+							zb0047, bts, err = msgp.ReadMapHeaderBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001)
+								return
+							}
+							for zb0047 > 0 {
+								zb0047--
+								field, bts, err = msgp.ReadMapKeyZC(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001)
+									return
+								}
+								switch msgp.UnsafeString(field) {
+								case "ID":
+									z.StoreTemplates.Templates[za0001].ID, bts, err = msgp.ReadUint64Bytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "ID")
+										return
+									}
+								case "Capacity":
+									var zb0048 uint32
+									zb0048, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Capacity")
+										return
+									}
+									for zb0048 > 0 {
+										zb0048--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Capacity")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.StoreTemplates.Templates[za0001].Capacity.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Capacity", "Set")
+												return
+											}
+										case "Value":
+											z.StoreTemplates.Templates[za0001].Capacity.Value, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Capacity", "Value")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Capacity")
+												return
+											}
+										}
+									}
+								case "Settings":
+									var zb0049 uint32
+									zb0049, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings")
+										return
+									}
+									for zb0049 > 0 {
+										zb0049--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Lease":
+											var zb0050 uint32
+											zb0050, bts, err = msgp.ReadMapHeaderBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Lease")
+												return
+											}
+											for zb0050 > 0 {
+												zb0050--
+												field, bts, err = msgp.ReadMapKeyZC(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Lease")
+													return
+												}
+												switch msgp.UnsafeString(field) {
+												case "Set":
+													z.StoreTemplates.Templates[za0001].Settings.Lease.Set, bts, err = msgp.ReadBoolBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Lease", "Set")
+														return
+													}
+												case "Value":
+													z.StoreTemplates.Templates[za0001].Settings.Lease.Value, bts, err = msgp.ReadDurationBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Lease", "Value")
+														return
+													}
+												default:
+													bts, err = msgp.Skip(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Lease")
+														return
+													}
+												}
+											}
+										case "MaxLease":
+											var zb0051 uint32
+											zb0051, bts, err = msgp.ReadMapHeaderBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxLease")
+												return
+											}
+											for zb0051 > 0 {
+												zb0051--
+												field, bts, err = msgp.ReadMapKeyZC(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxLease")
+													return
+												}
+												switch msgp.UnsafeString(field) {
+												case "Set":
+													z.StoreTemplates.Templates[za0001].Settings.MaxLease.Set, bts, err = msgp.ReadBoolBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxLease", "Set")
+														return
+													}
+												case "Value":
+													z.StoreTemplates.Templates[za0001].Settings.MaxLease.Value, bts, err = msgp.ReadDurationBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxLease", "Value")
+														return
+													}
+												default:
+													bts, err = msgp.Skip(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxLease")
+														return
+													}
+												}
+											}
+										case "MaxHold":
+											var zb0052 uint32
+											zb0052, bts, err = msgp.ReadMapHeaderBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxHold")
+												return
+											}
+											for zb0052 > 0 {
+												zb0052--
+												field, bts, err = msgp.ReadMapKeyZC(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxHold")
+													return
+												}
+												switch msgp.UnsafeString(field) {
+												case "Set":
+													z.StoreTemplates.Templates[za0001].Settings.MaxHold.Set, bts, err = msgp.ReadBoolBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxHold", "Set")
+														return
+													}
+												case "Value":
+													z.StoreTemplates.Templates[za0001].Settings.MaxHold.Value, bts, err = msgp.ReadDurationBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxHold", "Value")
+														return
+													}
+												default:
+													bts, err = msgp.Skip(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxHold")
+														return
+													}
+												}
+											}
+										case "Quarantine":
+											var zb0053 uint32
+											zb0053, bts, err = msgp.ReadMapHeaderBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Quarantine")
+												return
+											}
+											for zb0053 > 0 {
+												zb0053--
+												field, bts, err = msgp.ReadMapKeyZC(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Quarantine")
+													return
+												}
+												switch msgp.UnsafeString(field) {
+												case "Set":
+													z.StoreTemplates.Templates[za0001].Settings.Quarantine.Set, bts, err = msgp.ReadBoolBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Quarantine", "Set")
+														return
+													}
+												case "Value":
+													z.StoreTemplates.Templates[za0001].Settings.Quarantine.Value, bts, err = msgp.ReadDurationBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Quarantine", "Value")
+														return
+													}
+												default:
+													bts, err = msgp.Skip(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Quarantine")
+														return
+													}
+												}
+											}
+										case "Idle":
+											var zb0054 uint32
+											zb0054, bts, err = msgp.ReadMapHeaderBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Idle")
+												return
+											}
+											for zb0054 > 0 {
+												zb0054--
+												field, bts, err = msgp.ReadMapKeyZC(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Idle")
+													return
+												}
+												switch msgp.UnsafeString(field) {
+												case "Set":
+													z.StoreTemplates.Templates[za0001].Settings.Idle.Set, bts, err = msgp.ReadBoolBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Idle", "Set")
+														return
+													}
+												case "Value":
+													z.StoreTemplates.Templates[za0001].Settings.Idle.Value, bts, err = msgp.ReadDurationBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Idle", "Value")
+														return
+													}
+												default:
+													bts, err = msgp.Skip(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Idle")
+														return
+													}
+												}
+											}
+										case "GroupLimit":
+											var zb0055 uint32
+											zb0055, bts, err = msgp.ReadMapHeaderBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "GroupLimit")
+												return
+											}
+											for zb0055 > 0 {
+												zb0055--
+												field, bts, err = msgp.ReadMapKeyZC(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "GroupLimit")
+													return
+												}
+												switch msgp.UnsafeString(field) {
+												case "Set":
+													z.StoreTemplates.Templates[za0001].Settings.GroupLimit.Set, bts, err = msgp.ReadBoolBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "GroupLimit", "Set")
+														return
+													}
+												case "Value":
+													z.StoreTemplates.Templates[za0001].Settings.GroupLimit.Value, bts, err = msgp.ReadInt64Bytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "GroupLimit", "Value")
+														return
+													}
+												default:
+													bts, err = msgp.Skip(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "GroupLimit")
+														return
+													}
+												}
+											}
+										case "MaxWaiters":
+											var zb0056 uint32
+											zb0056, bts, err = msgp.ReadMapHeaderBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxWaiters")
+												return
+											}
+											for zb0056 > 0 {
+												zb0056--
+												field, bts, err = msgp.ReadMapKeyZC(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxWaiters")
+													return
+												}
+												switch msgp.UnsafeString(field) {
+												case "Set":
+													z.StoreTemplates.Templates[za0001].Settings.MaxWaiters.Set, bts, err = msgp.ReadBoolBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxWaiters", "Set")
+														return
+													}
+												case "Value":
+													z.StoreTemplates.Templates[za0001].Settings.MaxWaiters.Value, bts, err = msgp.ReadInt64Bytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxWaiters", "Value")
+														return
+													}
+												default:
+													bts, err = msgp.Skip(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "MaxWaiters")
+														return
+													}
+												}
+											}
+										case "Rate":
+											var zb0057 uint32
+											zb0057, bts, err = msgp.ReadMapHeaderBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Rate")
+												return
+											}
+											for zb0057 > 0 {
+												zb0057--
+												field, bts, err = msgp.ReadMapKeyZC(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Rate")
+													return
+												}
+												switch msgp.UnsafeString(field) {
+												case "Set":
+													z.StoreTemplates.Templates[za0001].Settings.Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Rate", "Set")
+														return
+													}
+												case "Amount":
+													z.StoreTemplates.Templates[za0001].Settings.Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Rate", "Amount")
+														return
+													}
+												case "Period":
+													z.StoreTemplates.Templates[za0001].Settings.Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Rate", "Period")
+														return
+													}
+												case "Burst":
+													z.StoreTemplates.Templates[za0001].Settings.Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Rate", "Burst")
+														return
+													}
+												default:
+													bts, err = msgp.Skip(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Rate")
+														return
+													}
+												}
+											}
+										case "Budget":
+											var zb0058 uint32
+											zb0058, bts, err = msgp.ReadMapHeaderBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Budget")
+												return
+											}
+											for zb0058 > 0 {
+												zb0058--
+												field, bts, err = msgp.ReadMapKeyZC(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Budget")
+													return
+												}
+												switch msgp.UnsafeString(field) {
+												case "Set":
+													z.StoreTemplates.Templates[za0001].Settings.Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Budget", "Set")
+														return
+													}
+												case "Amount":
+													z.StoreTemplates.Templates[za0001].Settings.Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Budget", "Amount")
+														return
+													}
+												case "Period":
+													z.StoreTemplates.Templates[za0001].Settings.Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Budget", "Period")
+														return
+													}
+												case "Burst":
+													z.StoreTemplates.Templates[za0001].Settings.Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Budget", "Burst")
+														return
+													}
+												default:
+													bts, err = msgp.Skip(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings", "Budget")
+														return
+													}
+												}
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Settings")
+												return
+											}
+										}
+									}
+								case "Groups":
+									var zb0059 uint32
+									zb0059, bts, err = msgp.ReadArrayHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups")
+										return
+									}
+									if cap(z.StoreTemplates.Templates[za0001].Groups) >= int(zb0059) {
+										z.StoreTemplates.Templates[za0001].Groups = (z.StoreTemplates.Templates[za0001].Groups)[:zb0059]
+									} else {
+										z.StoreTemplates.Templates[za0001].Groups = make([]semaphore.SetGroup, zb0059)
+									}
+									for za0002 := range z.StoreTemplates.Templates[za0001].Groups {
+										var zb0060 uint32
+										zb0060, bts, err = msgp.ReadMapHeaderBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002)
+											return
+										}
+										for zb0060 > 0 {
+											zb0060--
+											field, bts, err = msgp.ReadMapKeyZC(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002)
+												return
+											}
+											switch msgp.UnsafeString(field) {
+											case "Key":
+												z.StoreTemplates.Templates[za0001].Groups[za0002].Key, bts, err = msgp.ReadStringBytes(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Key")
+													return
+												}
+											case "Group":
+												z.StoreTemplates.Templates[za0001].Groups[za0002].Group, bts, err = msgp.ReadStringBytes(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Group")
+													return
+												}
+											case "Reset":
+												z.StoreTemplates.Templates[za0001].Groups[za0002].Reset, bts, err = msgp.ReadBoolBytes(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Reset")
+													return
+												}
+											case "Limit":
+												var zb0061 uint32
+												zb0061, bts, err = msgp.ReadMapHeaderBytes(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Limit")
+													return
+												}
+												for zb0061 > 0 {
+													zb0061--
+													field, bts, err = msgp.ReadMapKeyZC(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Limit")
+														return
+													}
+													switch msgp.UnsafeString(field) {
+													case "Set":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Limit.Set, bts, err = msgp.ReadBoolBytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Limit", "Set")
+															return
+														}
+													case "Value":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Limit.Value, bts, err = msgp.ReadInt64Bytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Limit", "Value")
+															return
+														}
+													default:
+														bts, err = msgp.Skip(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Limit")
+															return
+														}
+													}
+												}
+											case "Weight":
+												var zb0062 uint32
+												zb0062, bts, err = msgp.ReadMapHeaderBytes(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Weight")
+													return
+												}
+												for zb0062 > 0 {
+													zb0062--
+													field, bts, err = msgp.ReadMapKeyZC(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Weight")
+														return
+													}
+													switch msgp.UnsafeString(field) {
+													case "Set":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Weight.Set, bts, err = msgp.ReadBoolBytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Weight", "Set")
+															return
+														}
+													case "Value":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Weight.Value, bts, err = msgp.ReadInt64Bytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Weight", "Value")
+															return
+														}
+													default:
+														bts, err = msgp.Skip(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Weight")
+															return
+														}
+													}
+												}
+											case "Rate":
+												var zb0063 uint32
+												zb0063, bts, err = msgp.ReadMapHeaderBytes(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Rate")
+													return
+												}
+												for zb0063 > 0 {
+													zb0063--
+													field, bts, err = msgp.ReadMapKeyZC(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Rate")
+														return
+													}
+													switch msgp.UnsafeString(field) {
+													case "Set":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Rate", "Set")
+															return
+														}
+													case "Amount":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Rate", "Amount")
+															return
+														}
+													case "Period":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Rate", "Period")
+															return
+														}
+													case "Burst":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Rate", "Burst")
+															return
+														}
+													default:
+														bts, err = msgp.Skip(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Rate")
+															return
+														}
+													}
+												}
+											case "Budget":
+												var zb0064 uint32
+												zb0064, bts, err = msgp.ReadMapHeaderBytes(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Budget")
+													return
+												}
+												for zb0064 > 0 {
+													zb0064--
+													field, bts, err = msgp.ReadMapKeyZC(bts)
+													if err != nil {
+														err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Budget")
+														return
+													}
+													switch msgp.UnsafeString(field) {
+													case "Set":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Budget", "Set")
+															return
+														}
+													case "Amount":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Budget", "Amount")
+															return
+														}
+													case "Period":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Budget", "Period")
+															return
+														}
+													case "Burst":
+														z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Budget", "Burst")
+															return
+														}
+													default:
+														bts, err = msgp.Skip(bts)
+														if err != nil {
+															err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "Budget")
+															return
+														}
+													}
+												}
+											default:
+												bts, err = msgp.Skip(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002)
+													return
+												}
+											}
+										}
+									}
+								default:
+									bts, err = msgp.Skip(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001)
+										return
+									}
+								}
+							}
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "StoreTemplates")
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -9693,7 +12441,7 @@ func (z *requestMessage) Msgsize() (s int) {
 	if z.Resume == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 2 + 3 + 4 + msgp.StringPrefixSize + len(z.Resume.Acquire.Key) + 7 + msgp.StringPrefixSize + len(z.Resume.Acquire.Holder) + 16 + msgp.BoolSize + 8 + msgp.Int64Size + 6 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.BoolSize + 7 + msgp.BoolSize + 9 + msgp.Int64Size + 16 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Label) + 9 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Owner) + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Group) + 9 + msgp.DurationSize + 11 + msgp.Int64Size + 5 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size
+		s += 1 + 2 + 3 + 4 + msgp.StringPrefixSize + len(z.Resume.Acquire.Key) + 7 + msgp.StringPrefixSize + len(z.Resume.Acquire.Holder) + 16 + msgp.BoolSize + 8 + msgp.Int64Size + 6 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.BoolSize + 7 + msgp.BoolSize + 9 + msgp.Int64Size + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Label) + 9 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Owner) + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Group) + 9 + msgp.DurationSize + 11 + msgp.Int64Size + 5 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size
 	}
 	s += 3
 	if z.Noop == nil {
@@ -9706,6 +12454,18 @@ func (z *requestMessage) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.LoadChunk.ID) + 2 + msgp.StringPrefixSize + len(z.LoadChunk.Chunk) + 2 + msgp.BoolSize
+	}
+	s += 3
+	if z.StoreTemplates == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 2 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
+		for za0001 := range z.StoreTemplates.Templates {
+			s += 1 + 3 + msgp.Uint64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + msgp.ArrayHeaderSize
+			for za0002 := range z.StoreTemplates.Templates[za0001].Groups {
+				s += 1 + 4 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
+			}
+		}
 	}
 	return
 }
@@ -11007,8 +13767,8 @@ func (z *semaphoreHeader) Msgsize() (s int) {
 func (z *session) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if z.Node == "" {
 		zb0001Len--
@@ -11050,6 +13810,666 @@ func (z *session) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "4"
 			o = append(o, 0xa1, 0x34)
 			o = msgp.AppendDuration(o, z.grace)
+		}
+		// string "5"
+		o = append(o, 0xa1, 0x35)
+		o = msgp.AppendArrayHeader(o, uint32(len(z.templates)))
+		for za0001 := range z.templates {
+			// check for omitted fields
+			zb0002Len := uint32(4)
+			var zb0002Mask uint8 /* 4 bits */
+			_ = zb0002Mask
+			if z.templates[za0001].ID == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x1
+			}
+			if z.templates[za0001].Capacity == (semaphore.OptionalInt{}) {
+				zb0002Len--
+				zb0002Mask |= 0x2
+			}
+			if z.templates[za0001].Settings == (semaphore.Settings{}) {
+				zb0002Len--
+				zb0002Mask |= 0x4
+			}
+			// variable map header, size zb0002Len
+			o = append(o, 0x80|uint8(zb0002Len))
+
+			// skip if no fields are to be emitted
+			if zb0002Len != 0 {
+				if (zb0002Mask & 0x1) == 0 { // if not omitted
+					// string "ID"
+					o = append(o, 0xa2, 0x49, 0x44)
+					o = msgp.AppendUint64(o, z.templates[za0001].ID)
+				}
+				if (zb0002Mask & 0x2) == 0 { // if not omitted
+					// string "Capacity"
+					o = append(o, 0xa8, 0x43, 0x61, 0x70, 0x61, 0x63, 0x69, 0x74, 0x79)
+					// check for omitted fields
+					zb0003Len := uint32(2)
+					var zb0003Mask uint8 /* 2 bits */
+					_ = zb0003Mask
+					if z.templates[za0001].Capacity.Set == false {
+						zb0003Len--
+						zb0003Mask |= 0x1
+					}
+					if z.templates[za0001].Capacity.Value == 0 {
+						zb0003Len--
+						zb0003Mask |= 0x2
+					}
+					// variable map header, size zb0003Len
+					o = append(o, 0x80|uint8(zb0003Len))
+
+					// skip if no fields are to be emitted
+					if zb0003Len != 0 {
+						if (zb0003Mask & 0x1) == 0 { // if not omitted
+							// string "Set"
+							o = append(o, 0xa3, 0x53, 0x65, 0x74)
+							o = msgp.AppendBool(o, z.templates[za0001].Capacity.Set)
+						}
+						if (zb0003Mask & 0x2) == 0 { // if not omitted
+							// string "Value"
+							o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+							o = msgp.AppendInt64(o, z.templates[za0001].Capacity.Value)
+						}
+					}
+				}
+				if (zb0002Mask & 0x4) == 0 { // if not omitted
+					// string "Settings"
+					o = append(o, 0xa8, 0x53, 0x65, 0x74, 0x74, 0x69, 0x6e, 0x67, 0x73)
+					// check for omitted fields
+					zb0004Len := uint32(9)
+					var zb0004Mask uint16 /* 9 bits */
+					_ = zb0004Mask
+					if z.templates[za0001].Settings.Lease == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x1
+					}
+					if z.templates[za0001].Settings.MaxLease == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x2
+					}
+					if z.templates[za0001].Settings.MaxHold == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x4
+					}
+					if z.templates[za0001].Settings.Quarantine == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x8
+					}
+					if z.templates[za0001].Settings.Idle == (semaphore.OptionalDuration{}) {
+						zb0004Len--
+						zb0004Mask |= 0x10
+					}
+					if z.templates[za0001].Settings.GroupLimit == (semaphore.OptionalInt{}) {
+						zb0004Len--
+						zb0004Mask |= 0x20
+					}
+					if z.templates[za0001].Settings.MaxWaiters == (semaphore.OptionalInt{}) {
+						zb0004Len--
+						zb0004Mask |= 0x40
+					}
+					if z.templates[za0001].Settings.Rate == (semaphore.OptionalRate{}) {
+						zb0004Len--
+						zb0004Mask |= 0x80
+					}
+					if z.templates[za0001].Settings.Budget == (semaphore.OptionalRate{}) {
+						zb0004Len--
+						zb0004Mask |= 0x100
+					}
+					// variable map header, size zb0004Len
+					o = append(o, 0x80|uint8(zb0004Len))
+
+					// skip if no fields are to be emitted
+					if zb0004Len != 0 {
+						if (zb0004Mask & 0x1) == 0 { // if not omitted
+							// string "Lease"
+							o = append(o, 0xa5, 0x4c, 0x65, 0x61, 0x73, 0x65)
+							// check for omitted fields
+							zb0005Len := uint32(2)
+							var zb0005Mask uint8 /* 2 bits */
+							_ = zb0005Mask
+							if z.templates[za0001].Settings.Lease.Set == false {
+								zb0005Len--
+								zb0005Mask |= 0x1
+							}
+							if z.templates[za0001].Settings.Lease.Value == 0 {
+								zb0005Len--
+								zb0005Mask |= 0x2
+							}
+							// variable map header, size zb0005Len
+							o = append(o, 0x80|uint8(zb0005Len))
+
+							// skip if no fields are to be emitted
+							if zb0005Len != 0 {
+								if (zb0005Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Settings.Lease.Set)
+								}
+								if (zb0005Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.templates[za0001].Settings.Lease.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x2) == 0 { // if not omitted
+							// string "MaxLease"
+							o = append(o, 0xa8, 0x4d, 0x61, 0x78, 0x4c, 0x65, 0x61, 0x73, 0x65)
+							// check for omitted fields
+							zb0006Len := uint32(2)
+							var zb0006Mask uint8 /* 2 bits */
+							_ = zb0006Mask
+							if z.templates[za0001].Settings.MaxLease.Set == false {
+								zb0006Len--
+								zb0006Mask |= 0x1
+							}
+							if z.templates[za0001].Settings.MaxLease.Value == 0 {
+								zb0006Len--
+								zb0006Mask |= 0x2
+							}
+							// variable map header, size zb0006Len
+							o = append(o, 0x80|uint8(zb0006Len))
+
+							// skip if no fields are to be emitted
+							if zb0006Len != 0 {
+								if (zb0006Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Settings.MaxLease.Set)
+								}
+								if (zb0006Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.templates[za0001].Settings.MaxLease.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x4) == 0 { // if not omitted
+							// string "MaxHold"
+							o = append(o, 0xa7, 0x4d, 0x61, 0x78, 0x48, 0x6f, 0x6c, 0x64)
+							// check for omitted fields
+							zb0007Len := uint32(2)
+							var zb0007Mask uint8 /* 2 bits */
+							_ = zb0007Mask
+							if z.templates[za0001].Settings.MaxHold.Set == false {
+								zb0007Len--
+								zb0007Mask |= 0x1
+							}
+							if z.templates[za0001].Settings.MaxHold.Value == 0 {
+								zb0007Len--
+								zb0007Mask |= 0x2
+							}
+							// variable map header, size zb0007Len
+							o = append(o, 0x80|uint8(zb0007Len))
+
+							// skip if no fields are to be emitted
+							if zb0007Len != 0 {
+								if (zb0007Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Settings.MaxHold.Set)
+								}
+								if (zb0007Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.templates[za0001].Settings.MaxHold.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x8) == 0 { // if not omitted
+							// string "Quarantine"
+							o = append(o, 0xaa, 0x51, 0x75, 0x61, 0x72, 0x61, 0x6e, 0x74, 0x69, 0x6e, 0x65)
+							// check for omitted fields
+							zb0008Len := uint32(2)
+							var zb0008Mask uint8 /* 2 bits */
+							_ = zb0008Mask
+							if z.templates[za0001].Settings.Quarantine.Set == false {
+								zb0008Len--
+								zb0008Mask |= 0x1
+							}
+							if z.templates[za0001].Settings.Quarantine.Value == 0 {
+								zb0008Len--
+								zb0008Mask |= 0x2
+							}
+							// variable map header, size zb0008Len
+							o = append(o, 0x80|uint8(zb0008Len))
+
+							// skip if no fields are to be emitted
+							if zb0008Len != 0 {
+								if (zb0008Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Settings.Quarantine.Set)
+								}
+								if (zb0008Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.templates[za0001].Settings.Quarantine.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x10) == 0 { // if not omitted
+							// string "Idle"
+							o = append(o, 0xa4, 0x49, 0x64, 0x6c, 0x65)
+							// check for omitted fields
+							zb0009Len := uint32(2)
+							var zb0009Mask uint8 /* 2 bits */
+							_ = zb0009Mask
+							if z.templates[za0001].Settings.Idle.Set == false {
+								zb0009Len--
+								zb0009Mask |= 0x1
+							}
+							if z.templates[za0001].Settings.Idle.Value == 0 {
+								zb0009Len--
+								zb0009Mask |= 0x2
+							}
+							// variable map header, size zb0009Len
+							o = append(o, 0x80|uint8(zb0009Len))
+
+							// skip if no fields are to be emitted
+							if zb0009Len != 0 {
+								if (zb0009Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Settings.Idle.Set)
+								}
+								if (zb0009Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendDuration(o, z.templates[za0001].Settings.Idle.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x20) == 0 { // if not omitted
+							// string "GroupLimit"
+							o = append(o, 0xaa, 0x47, 0x72, 0x6f, 0x75, 0x70, 0x4c, 0x69, 0x6d, 0x69, 0x74)
+							// check for omitted fields
+							zb0010Len := uint32(2)
+							var zb0010Mask uint8 /* 2 bits */
+							_ = zb0010Mask
+							if z.templates[za0001].Settings.GroupLimit.Set == false {
+								zb0010Len--
+								zb0010Mask |= 0x1
+							}
+							if z.templates[za0001].Settings.GroupLimit.Value == 0 {
+								zb0010Len--
+								zb0010Mask |= 0x2
+							}
+							// variable map header, size zb0010Len
+							o = append(o, 0x80|uint8(zb0010Len))
+
+							// skip if no fields are to be emitted
+							if zb0010Len != 0 {
+								if (zb0010Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Settings.GroupLimit.Set)
+								}
+								if (zb0010Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendInt64(o, z.templates[za0001].Settings.GroupLimit.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x40) == 0 { // if not omitted
+							// string "MaxWaiters"
+							o = append(o, 0xaa, 0x4d, 0x61, 0x78, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
+							// check for omitted fields
+							zb0011Len := uint32(2)
+							var zb0011Mask uint8 /* 2 bits */
+							_ = zb0011Mask
+							if z.templates[za0001].Settings.MaxWaiters.Set == false {
+								zb0011Len--
+								zb0011Mask |= 0x1
+							}
+							if z.templates[za0001].Settings.MaxWaiters.Value == 0 {
+								zb0011Len--
+								zb0011Mask |= 0x2
+							}
+							// variable map header, size zb0011Len
+							o = append(o, 0x80|uint8(zb0011Len))
+
+							// skip if no fields are to be emitted
+							if zb0011Len != 0 {
+								if (zb0011Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Settings.MaxWaiters.Set)
+								}
+								if (zb0011Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendInt64(o, z.templates[za0001].Settings.MaxWaiters.Value)
+								}
+							}
+						}
+						if (zb0004Mask & 0x80) == 0 { // if not omitted
+							// string "Rate"
+							o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+							// check for omitted fields
+							zb0012Len := uint32(4)
+							var zb0012Mask uint8 /* 4 bits */
+							_ = zb0012Mask
+							if z.templates[za0001].Settings.Rate.Set == false {
+								zb0012Len--
+								zb0012Mask |= 0x1
+							}
+							if z.templates[za0001].Settings.Rate.Amount == 0 {
+								zb0012Len--
+								zb0012Mask |= 0x2
+							}
+							if z.templates[za0001].Settings.Rate.Period == 0 {
+								zb0012Len--
+								zb0012Mask |= 0x4
+							}
+							if z.templates[za0001].Settings.Rate.Burst == 0 {
+								zb0012Len--
+								zb0012Mask |= 0x8
+							}
+							// variable map header, size zb0012Len
+							o = append(o, 0x80|uint8(zb0012Len))
+
+							// skip if no fields are to be emitted
+							if zb0012Len != 0 {
+								if (zb0012Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Settings.Rate.Set)
+								}
+								if (zb0012Mask & 0x2) == 0 { // if not omitted
+									// string "Amount"
+									o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+									o = msgp.AppendInt64(o, z.templates[za0001].Settings.Rate.Amount)
+								}
+								if (zb0012Mask & 0x4) == 0 { // if not omitted
+									// string "Period"
+									o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+									o = msgp.AppendDuration(o, z.templates[za0001].Settings.Rate.Period)
+								}
+								if (zb0012Mask & 0x8) == 0 { // if not omitted
+									// string "Burst"
+									o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+									o = msgp.AppendInt64(o, z.templates[za0001].Settings.Rate.Burst)
+								}
+							}
+						}
+						if (zb0004Mask & 0x100) == 0 { // if not omitted
+							// string "Budget"
+							o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+							// check for omitted fields
+							zb0013Len := uint32(4)
+							var zb0013Mask uint8 /* 4 bits */
+							_ = zb0013Mask
+							if z.templates[za0001].Settings.Budget.Set == false {
+								zb0013Len--
+								zb0013Mask |= 0x1
+							}
+							if z.templates[za0001].Settings.Budget.Amount == 0 {
+								zb0013Len--
+								zb0013Mask |= 0x2
+							}
+							if z.templates[za0001].Settings.Budget.Period == 0 {
+								zb0013Len--
+								zb0013Mask |= 0x4
+							}
+							if z.templates[za0001].Settings.Budget.Burst == 0 {
+								zb0013Len--
+								zb0013Mask |= 0x8
+							}
+							// variable map header, size zb0013Len
+							o = append(o, 0x80|uint8(zb0013Len))
+
+							// skip if no fields are to be emitted
+							if zb0013Len != 0 {
+								if (zb0013Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Settings.Budget.Set)
+								}
+								if (zb0013Mask & 0x2) == 0 { // if not omitted
+									// string "Amount"
+									o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+									o = msgp.AppendInt64(o, z.templates[za0001].Settings.Budget.Amount)
+								}
+								if (zb0013Mask & 0x4) == 0 { // if not omitted
+									// string "Period"
+									o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+									o = msgp.AppendDuration(o, z.templates[za0001].Settings.Budget.Period)
+								}
+								if (zb0013Mask & 0x8) == 0 { // if not omitted
+									// string "Burst"
+									o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+									o = msgp.AppendInt64(o, z.templates[za0001].Settings.Budget.Burst)
+								}
+							}
+						}
+					}
+				}
+				// string "Groups"
+				o = append(o, 0xa6, 0x47, 0x72, 0x6f, 0x75, 0x70, 0x73)
+				o = msgp.AppendArrayHeader(o, uint32(len(z.templates[za0001].Groups)))
+				for za0002 := range z.templates[za0001].Groups {
+					// check for omitted fields
+					zb0014Len := uint32(7)
+					var zb0014Mask uint8 /* 7 bits */
+					_ = zb0014Mask
+					if z.templates[za0001].Groups[za0002].Key == "" {
+						zb0014Len--
+						zb0014Mask |= 0x1
+					}
+					if z.templates[za0001].Groups[za0002].Group == "" {
+						zb0014Len--
+						zb0014Mask |= 0x2
+					}
+					if z.templates[za0001].Groups[za0002].Reset == false {
+						zb0014Len--
+						zb0014Mask |= 0x4
+					}
+					if z.templates[za0001].Groups[za0002].Limit == (semaphore.OptionalInt{}) {
+						zb0014Len--
+						zb0014Mask |= 0x8
+					}
+					if z.templates[za0001].Groups[za0002].Weight == (semaphore.OptionalInt{}) {
+						zb0014Len--
+						zb0014Mask |= 0x10
+					}
+					if z.templates[za0001].Groups[za0002].Rate == (semaphore.OptionalRate{}) {
+						zb0014Len--
+						zb0014Mask |= 0x20
+					}
+					if z.templates[za0001].Groups[za0002].Budget == (semaphore.OptionalRate{}) {
+						zb0014Len--
+						zb0014Mask |= 0x40
+					}
+					// variable map header, size zb0014Len
+					o = append(o, 0x80|uint8(zb0014Len))
+
+					// skip if no fields are to be emitted
+					if zb0014Len != 0 {
+						if (zb0014Mask & 0x1) == 0 { // if not omitted
+							// string "Key"
+							o = append(o, 0xa3, 0x4b, 0x65, 0x79)
+							o = msgp.AppendString(o, z.templates[za0001].Groups[za0002].Key)
+						}
+						if (zb0014Mask & 0x2) == 0 { // if not omitted
+							// string "Group"
+							o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
+							o = msgp.AppendString(o, z.templates[za0001].Groups[za0002].Group)
+						}
+						if (zb0014Mask & 0x4) == 0 { // if not omitted
+							// string "Reset"
+							o = append(o, 0xa5, 0x52, 0x65, 0x73, 0x65, 0x74)
+							o = msgp.AppendBool(o, z.templates[za0001].Groups[za0002].Reset)
+						}
+						if (zb0014Mask & 0x8) == 0 { // if not omitted
+							// string "Limit"
+							o = append(o, 0xa5, 0x4c, 0x69, 0x6d, 0x69, 0x74)
+							// check for omitted fields
+							zb0015Len := uint32(2)
+							var zb0015Mask uint8 /* 2 bits */
+							_ = zb0015Mask
+							if z.templates[za0001].Groups[za0002].Limit.Set == false {
+								zb0015Len--
+								zb0015Mask |= 0x1
+							}
+							if z.templates[za0001].Groups[za0002].Limit.Value == 0 {
+								zb0015Len--
+								zb0015Mask |= 0x2
+							}
+							// variable map header, size zb0015Len
+							o = append(o, 0x80|uint8(zb0015Len))
+
+							// skip if no fields are to be emitted
+							if zb0015Len != 0 {
+								if (zb0015Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Groups[za0002].Limit.Set)
+								}
+								if (zb0015Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendInt64(o, z.templates[za0001].Groups[za0002].Limit.Value)
+								}
+							}
+						}
+						if (zb0014Mask & 0x10) == 0 { // if not omitted
+							// string "Weight"
+							o = append(o, 0xa6, 0x57, 0x65, 0x69, 0x67, 0x68, 0x74)
+							// check for omitted fields
+							zb0016Len := uint32(2)
+							var zb0016Mask uint8 /* 2 bits */
+							_ = zb0016Mask
+							if z.templates[za0001].Groups[za0002].Weight.Set == false {
+								zb0016Len--
+								zb0016Mask |= 0x1
+							}
+							if z.templates[za0001].Groups[za0002].Weight.Value == 0 {
+								zb0016Len--
+								zb0016Mask |= 0x2
+							}
+							// variable map header, size zb0016Len
+							o = append(o, 0x80|uint8(zb0016Len))
+
+							// skip if no fields are to be emitted
+							if zb0016Len != 0 {
+								if (zb0016Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Groups[za0002].Weight.Set)
+								}
+								if (zb0016Mask & 0x2) == 0 { // if not omitted
+									// string "Value"
+									o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+									o = msgp.AppendInt64(o, z.templates[za0001].Groups[za0002].Weight.Value)
+								}
+							}
+						}
+						if (zb0014Mask & 0x20) == 0 { // if not omitted
+							// string "Rate"
+							o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+							// check for omitted fields
+							zb0017Len := uint32(4)
+							var zb0017Mask uint8 /* 4 bits */
+							_ = zb0017Mask
+							if z.templates[za0001].Groups[za0002].Rate.Set == false {
+								zb0017Len--
+								zb0017Mask |= 0x1
+							}
+							if z.templates[za0001].Groups[za0002].Rate.Amount == 0 {
+								zb0017Len--
+								zb0017Mask |= 0x2
+							}
+							if z.templates[za0001].Groups[za0002].Rate.Period == 0 {
+								zb0017Len--
+								zb0017Mask |= 0x4
+							}
+							if z.templates[za0001].Groups[za0002].Rate.Burst == 0 {
+								zb0017Len--
+								zb0017Mask |= 0x8
+							}
+							// variable map header, size zb0017Len
+							o = append(o, 0x80|uint8(zb0017Len))
+
+							// skip if no fields are to be emitted
+							if zb0017Len != 0 {
+								if (zb0017Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Groups[za0002].Rate.Set)
+								}
+								if (zb0017Mask & 0x2) == 0 { // if not omitted
+									// string "Amount"
+									o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+									o = msgp.AppendInt64(o, z.templates[za0001].Groups[za0002].Rate.Amount)
+								}
+								if (zb0017Mask & 0x4) == 0 { // if not omitted
+									// string "Period"
+									o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+									o = msgp.AppendDuration(o, z.templates[za0001].Groups[za0002].Rate.Period)
+								}
+								if (zb0017Mask & 0x8) == 0 { // if not omitted
+									// string "Burst"
+									o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+									o = msgp.AppendInt64(o, z.templates[za0001].Groups[za0002].Rate.Burst)
+								}
+							}
+						}
+						if (zb0014Mask & 0x40) == 0 { // if not omitted
+							// string "Budget"
+							o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+							// check for omitted fields
+							zb0018Len := uint32(4)
+							var zb0018Mask uint8 /* 4 bits */
+							_ = zb0018Mask
+							if z.templates[za0001].Groups[za0002].Budget.Set == false {
+								zb0018Len--
+								zb0018Mask |= 0x1
+							}
+							if z.templates[za0001].Groups[za0002].Budget.Amount == 0 {
+								zb0018Len--
+								zb0018Mask |= 0x2
+							}
+							if z.templates[za0001].Groups[za0002].Budget.Period == 0 {
+								zb0018Len--
+								zb0018Mask |= 0x4
+							}
+							if z.templates[za0001].Groups[za0002].Budget.Burst == 0 {
+								zb0018Len--
+								zb0018Mask |= 0x8
+							}
+							// variable map header, size zb0018Len
+							o = append(o, 0x80|uint8(zb0018Len))
+
+							// skip if no fields are to be emitted
+							if zb0018Len != 0 {
+								if (zb0018Mask & 0x1) == 0 { // if not omitted
+									// string "Set"
+									o = append(o, 0xa3, 0x53, 0x65, 0x74)
+									o = msgp.AppendBool(o, z.templates[za0001].Groups[za0002].Budget.Set)
+								}
+								if (zb0018Mask & 0x2) == 0 { // if not omitted
+									// string "Amount"
+									o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+									o = msgp.AppendInt64(o, z.templates[za0001].Groups[za0002].Budget.Amount)
+								}
+								if (zb0018Mask & 0x4) == 0 { // if not omitted
+									// string "Period"
+									o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+									o = msgp.AppendDuration(o, z.templates[za0001].Groups[za0002].Budget.Period)
+								}
+								if (zb0018Mask & 0x8) == 0 { // if not omitted
+									// string "Burst"
+									o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+									o = msgp.AppendInt64(o, z.templates[za0001].Groups[za0002].Budget.Burst)
+								}
+							}
+						}
+					}
+				}
+			}
 		}
 	}
 	return
@@ -11097,6 +14517,663 @@ func (z *session) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "grace")
 				return
 			}
+		case "5":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "templates")
+				return
+			}
+			if cap(z.templates) >= int(zb0002) {
+				z.templates = (z.templates)[:zb0002]
+			} else {
+				z.templates = make([]semaphore.Template, zb0002)
+			}
+			for za0001 := range z.templates {
+				var zb0003 uint32
+				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "templates", za0001)
+					return
+				}
+				for zb0003 > 0 {
+					zb0003--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "templates", za0001)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "ID":
+						z.templates[za0001].ID, bts, err = msgp.ReadUint64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "templates", za0001, "ID")
+							return
+						}
+					case "Capacity":
+						var zb0004 uint32
+						zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "templates", za0001, "Capacity")
+							return
+						}
+						for zb0004 > 0 {
+							zb0004--
+							field, bts, err = msgp.ReadMapKeyZC(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "templates", za0001, "Capacity")
+								return
+							}
+							switch msgp.UnsafeString(field) {
+							case "Set":
+								z.templates[za0001].Capacity.Set, bts, err = msgp.ReadBoolBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Capacity", "Set")
+									return
+								}
+							case "Value":
+								z.templates[za0001].Capacity.Value, bts, err = msgp.ReadInt64Bytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Capacity", "Value")
+									return
+								}
+							default:
+								bts, err = msgp.Skip(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Capacity")
+									return
+								}
+							}
+						}
+					case "Settings":
+						var zb0005 uint32
+						zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "templates", za0001, "Settings")
+							return
+						}
+						for zb0005 > 0 {
+							zb0005--
+							field, bts, err = msgp.ReadMapKeyZC(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "templates", za0001, "Settings")
+								return
+							}
+							switch msgp.UnsafeString(field) {
+							case "Lease":
+								var zb0006 uint32
+								zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings", "Lease")
+									return
+								}
+								for zb0006 > 0 {
+									zb0006--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Settings", "Lease")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.templates[za0001].Settings.Lease.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Lease", "Set")
+											return
+										}
+									case "Value":
+										z.templates[za0001].Settings.Lease.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Lease", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Lease")
+											return
+										}
+									}
+								}
+							case "MaxLease":
+								var zb0007 uint32
+								zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxLease")
+									return
+								}
+								for zb0007 > 0 {
+									zb0007--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxLease")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.templates[za0001].Settings.MaxLease.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxLease", "Set")
+											return
+										}
+									case "Value":
+										z.templates[za0001].Settings.MaxLease.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxLease", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxLease")
+											return
+										}
+									}
+								}
+							case "MaxHold":
+								var zb0008 uint32
+								zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxHold")
+									return
+								}
+								for zb0008 > 0 {
+									zb0008--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxHold")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.templates[za0001].Settings.MaxHold.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxHold", "Set")
+											return
+										}
+									case "Value":
+										z.templates[za0001].Settings.MaxHold.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxHold", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxHold")
+											return
+										}
+									}
+								}
+							case "Quarantine":
+								var zb0009 uint32
+								zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings", "Quarantine")
+									return
+								}
+								for zb0009 > 0 {
+									zb0009--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Settings", "Quarantine")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.templates[za0001].Settings.Quarantine.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Quarantine", "Set")
+											return
+										}
+									case "Value":
+										z.templates[za0001].Settings.Quarantine.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Quarantine", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Quarantine")
+											return
+										}
+									}
+								}
+							case "Idle":
+								var zb0010 uint32
+								zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings", "Idle")
+									return
+								}
+								for zb0010 > 0 {
+									zb0010--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Settings", "Idle")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.templates[za0001].Settings.Idle.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Idle", "Set")
+											return
+										}
+									case "Value":
+										z.templates[za0001].Settings.Idle.Value, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Idle", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Idle")
+											return
+										}
+									}
+								}
+							case "GroupLimit":
+								var zb0011 uint32
+								zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings", "GroupLimit")
+									return
+								}
+								for zb0011 > 0 {
+									zb0011--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Settings", "GroupLimit")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.templates[za0001].Settings.GroupLimit.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "GroupLimit", "Set")
+											return
+										}
+									case "Value":
+										z.templates[za0001].Settings.GroupLimit.Value, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "GroupLimit", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "GroupLimit")
+											return
+										}
+									}
+								}
+							case "MaxWaiters":
+								var zb0012 uint32
+								zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxWaiters")
+									return
+								}
+								for zb0012 > 0 {
+									zb0012--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxWaiters")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.templates[za0001].Settings.MaxWaiters.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxWaiters", "Set")
+											return
+										}
+									case "Value":
+										z.templates[za0001].Settings.MaxWaiters.Value, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxWaiters", "Value")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "MaxWaiters")
+											return
+										}
+									}
+								}
+							case "Rate":
+								var zb0013 uint32
+								zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings", "Rate")
+									return
+								}
+								for zb0013 > 0 {
+									zb0013--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Settings", "Rate")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.templates[za0001].Settings.Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Rate", "Set")
+											return
+										}
+									case "Amount":
+										z.templates[za0001].Settings.Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Rate", "Amount")
+											return
+										}
+									case "Period":
+										z.templates[za0001].Settings.Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Rate", "Period")
+											return
+										}
+									case "Burst":
+										z.templates[za0001].Settings.Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Rate", "Burst")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Rate")
+											return
+										}
+									}
+								}
+							case "Budget":
+								var zb0014 uint32
+								zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings", "Budget")
+									return
+								}
+								for zb0014 > 0 {
+									zb0014--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Settings", "Budget")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.templates[za0001].Settings.Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Budget", "Set")
+											return
+										}
+									case "Amount":
+										z.templates[za0001].Settings.Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Budget", "Amount")
+											return
+										}
+									case "Period":
+										z.templates[za0001].Settings.Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Budget", "Period")
+											return
+										}
+									case "Burst":
+										z.templates[za0001].Settings.Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Budget", "Burst")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Settings", "Budget")
+											return
+										}
+									}
+								}
+							default:
+								bts, err = msgp.Skip(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Settings")
+									return
+								}
+							}
+						}
+					case "Groups":
+						var zb0015 uint32
+						zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "templates", za0001, "Groups")
+							return
+						}
+						if cap(z.templates[za0001].Groups) >= int(zb0015) {
+							z.templates[za0001].Groups = (z.templates[za0001].Groups)[:zb0015]
+						} else {
+							z.templates[za0001].Groups = make([]semaphore.SetGroup, zb0015)
+						}
+						for za0002 := range z.templates[za0001].Groups {
+							var zb0016 uint32
+							zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "templates", za0001, "Groups", za0002)
+								return
+							}
+							for zb0016 > 0 {
+								zb0016--
+								field, bts, err = msgp.ReadMapKeyZC(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "templates", za0001, "Groups", za0002)
+									return
+								}
+								switch msgp.UnsafeString(field) {
+								case "Key":
+									z.templates[za0001].Groups[za0002].Key, bts, err = msgp.ReadStringBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Key")
+										return
+									}
+								case "Group":
+									z.templates[za0001].Groups[za0002].Group, bts, err = msgp.ReadStringBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Group")
+										return
+									}
+								case "Reset":
+									z.templates[za0001].Groups[za0002].Reset, bts, err = msgp.ReadBoolBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Reset")
+										return
+									}
+								case "Limit":
+									var zb0017 uint32
+									zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Limit")
+										return
+									}
+									for zb0017 > 0 {
+										zb0017--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Limit")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.templates[za0001].Groups[za0002].Limit.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Limit", "Set")
+												return
+											}
+										case "Value":
+											z.templates[za0001].Groups[za0002].Limit.Value, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Limit", "Value")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Limit")
+												return
+											}
+										}
+									}
+								case "Weight":
+									var zb0018 uint32
+									zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Weight")
+										return
+									}
+									for zb0018 > 0 {
+										zb0018--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Weight")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.templates[za0001].Groups[za0002].Weight.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Weight", "Set")
+												return
+											}
+										case "Value":
+											z.templates[za0001].Groups[za0002].Weight.Value, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Weight", "Value")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Weight")
+												return
+											}
+										}
+									}
+								case "Rate":
+									var zb0019 uint32
+									zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Rate")
+										return
+									}
+									for zb0019 > 0 {
+										zb0019--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Rate")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.templates[za0001].Groups[za0002].Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Rate", "Set")
+												return
+											}
+										case "Amount":
+											z.templates[za0001].Groups[za0002].Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Rate", "Amount")
+												return
+											}
+										case "Period":
+											z.templates[za0001].Groups[za0002].Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Rate", "Period")
+												return
+											}
+										case "Burst":
+											z.templates[za0001].Groups[za0002].Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Rate", "Burst")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Rate")
+												return
+											}
+										}
+									}
+								case "Budget":
+									var zb0020 uint32
+									zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Budget")
+										return
+									}
+									for zb0020 > 0 {
+										zb0020--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Budget")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.templates[za0001].Groups[za0002].Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Budget", "Set")
+												return
+											}
+										case "Amount":
+											z.templates[za0001].Groups[za0002].Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Budget", "Amount")
+												return
+											}
+										case "Period":
+											z.templates[za0001].Groups[za0002].Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Budget", "Period")
+												return
+											}
+										case "Burst":
+											z.templates[za0001].Groups[za0002].Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Budget", "Burst")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "Budget")
+												return
+											}
+										}
+									}
+								default:
+									bts, err = msgp.Skip(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002)
+										return
+									}
+								}
+							}
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "templates", za0001)
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -11111,7 +15188,13 @@ func (z *session) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *session) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.DurationSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.DurationSize + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.templates {
+		s += 1 + 3 + msgp.Uint64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + msgp.ArrayHeaderSize
+		for za0002 := range z.templates[za0001].Groups {
+			s += 1 + 4 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
+		}
+	}
 	return
 }
 

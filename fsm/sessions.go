@@ -65,7 +65,7 @@ func (s *State) changeSession(change sessionChange, result *Result) {
 
 // openSession gives a process a session, unless it has one.
 func (s *State) openSession(node string, process uint64, grace time.Duration, result *Result) {
-	opened := session{Session{Node: node, Process: process, Next: 1}, grace}
+	opened := session{Session: Session{Node: node, Process: process, Next: 1}, grace: grace}
 	i, found := slices.BinarySearchFunc(s.sessions, node, func(other session, node string) int {
 		return strings.Compare(other.Node, node)
 	})

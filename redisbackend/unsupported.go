@@ -1,6 +1,9 @@
 package redisbackend
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -11,6 +14,9 @@ func checkSupported(request semaphore.Request) error {
 	case semaphore.Acquire:
 		if r.Group != "" {
 			return errNeedsClusterMode("GROUP")
+		}
+		if r.Template != nil && usesGroups(r.Template) {
+			return errNeedsClusterMode("a template with groups")
 		}
 	case semaphore.Create:
 		return checkSettings(r.Settings)
@@ -52,4 +58,19 @@ func CheckRequest(request semaphore.Request) error {
 		return semaphore.Errorf(semaphore.CodeInvalid, "the capacity must be 0 to %d in Redis mode, not %d", script.MaxCapacity, capacity)
 	}
 	return checkSupported(request)
+}
+
+// CheckTemplate returns an error if Redis mode cannot create semaphores from a template.
+func CheckTemplate(t *semaphore.Template) error {
+	if usesGroups(t) {
+		return errors.New("groups and group-limit are only available in cluster mode; this server runs with --redis")
+	}
+	if t.Capacity.Value > script.MaxCapacity {
+		return fmt.Errorf("the capacity can be at most %d in Redis mode, not %d", script.MaxCapacity, t.Capacity.Value)
+	}
+	return nil
+}
+
+func usesGroups(t *semaphore.Template) bool {
+	return len(t.Groups) > 0 || t.Settings.GroupLimit.Value != 0
 }

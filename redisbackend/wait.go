@@ -147,7 +147,7 @@ func (w *worker) resync() {
 	waiters := slices.SortedFunc(maps.Values(w.waiters), byTicket) // the order in which they arrived
 	w.requeue(waiters...)
 
-	mayCreate := slices.ContainsFunc(waiters, func(o *op) bool { return o.Request.(semaphore.Acquire).Create })
+	mayCreate := slices.ContainsFunc(waiters, func(o *op) bool { return o.Request.(semaphore.Acquire).MayCreate() })
 	if mayCreate && w.config != nil {
 		w.pending = slices.Insert(w.pending, 0, internalOp(script.Recreate{Config: *w.config}))
 	}

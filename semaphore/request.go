@@ -40,9 +40,9 @@ type Acquire struct {
 	// it is provisional, an Acquire with a smaller Capacity gets CapacityConflict, because that client relies on a
 	// limit that would not be enforced. A holder that already holds, waits or is absent is exempt.
 	Capacity int64
-	// DefaultCapacity is set if Capacity comes from the server's --default-capacity. Such a request never gets
-	// CapacityConflict. A semaphore that it creates is implicit, but its capacity is not provisional.
-	DefaultCapacity bool
+	// Template gives a semaphore that this request creates its settings, in the same step. If it has a capacity, the
+	// request creates the semaphore even without Create. It has no effect if the semaphore exists. It may be nil.
+	Template *Template `msg:"-"`
 
 	Label    string // shown in listings: the client's LABEL, or its name and address
 	NewToken bool   // reissue an existing grant with a new token and lease (FRESH)
@@ -59,6 +59,13 @@ type Acquire struct {
 	// Cost is the estimate that the grant takes from the budgets of the semaphore and of the group. 0 means 1.
 	Cost int64
 }
+
+// MayCreate reports whether the request creates its semaphore if that does not exist.
+func (r Acquire) MayCreate() bool { return r.Create || r.HasTemplateCapacity() }
+
+// HasTemplateCapacity reports whether the request has a template with a capacity. Create and Capacity then play no
+// part in creating the semaphore.
+func (r Acquire) HasTemplateCapacity() bool { return r.Template != nil && r.Template.Capacity.Set }
 
 // Release releases a holder's permits.
 type Release struct {

@@ -161,6 +161,17 @@ func newBucket(amount int64, period time.Duration, burst int64) OptionalRate {
 	return OptionalRate{Set: true, Amount: amount, Period: period, Burst: burst}
 }
 
+// With returns the bucket after a change, by the rules of Settings.With.
+func (r OptionalRate) With(change OptionalRate) OptionalRate {
+	if !change.Set {
+		return r
+	}
+	if change.isOff() {
+		return OptionalRate{}
+	}
+	return change
+}
+
 func (r OptionalRate) isSet() bool { return r.Set }
 func (r OptionalRate) isOff() bool { return r.Amount == 0 }
 

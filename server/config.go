@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/budget"
-	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -19,8 +18,9 @@ type Config struct {
 	MaxWait, MaxLease time.Duration
 	// RejectPersist makes MaxLease apply to every grant, by rejecting PERSIST.
 	RejectPersist bool
-	// DefaultCapacity lets SEM.ACQUIRE create semaphores without CAPACITY. The first matching rule applies.
-	DefaultCapacity []CapacityRule
+	// Templates give their settings to the semaphores that SEM.ACQUIRE creates. The first matching rule applies.
+	// [Server.SetTemplates] replaces them.
+	Templates []TemplateRule
 
 	// Users controls authentication and permissions. If nil, every client may run every command.
 	Users *Users
@@ -73,12 +73,6 @@ type Config struct {
 	Observer Observer
 }
 
-// CapacityRule sets the capacity of new semaphores whose key matches a Redis glob pattern.
-type CapacityRule struct {
-	Pattern  string
-	Capacity int64
-}
-
 // DefaultConfig returns the configuration of a server that is started without flags.
 func DefaultConfig() Config {
 	return Config{
@@ -114,29 +108,7 @@ func (c Config) Validate() error {
 	if c.Limits.DefaultLease > c.MaxLease {
 		return fmt.Errorf("--default-lease %v is longer than --max-lease %v", c.Limits.DefaultLease, c.MaxLease)
 	}
-
-	seen := map[string]bool{}
-	for _, rule := range c.DefaultCapacity {
-		if seen[rule.Pattern] {
-			return fmt.Errorf("--default-capacity: pattern %q is given twice", rule.Pattern)
-		}
-		seen[rule.Pattern] = true
-
-		if err := rule.validate(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (r CapacityRule) validate() error {
-	if !glob.Valid(r.Pattern) {
-		return fmt.Errorf("--default-capacity: pattern %q has an unclosed [ or a trailing backslash", r.Pattern)
-	}
-	if err := checkRange("--default-capacity: pattern length", len(r.Pattern), 1, glob.MaxPattern); err != nil {
-		return err
-	}
-	return checkRange("--default-capacity", r.Capacity, 0, semaphore.MaxCapacity)
+	return c.checkTemplates()
 }
 
 func checkRange[T cmp.Ordered](name string, value, low, high T) error {

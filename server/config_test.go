@@ -11,14 +11,10 @@ func TestValidate(t *testing.T) {
 		t.Errorf("default configuration: %v", err)
 	}
 	for want, change := range map[string]func(*Config){
-		"--max-wait must be":                       func(c *Config) { c.MaxWait = -1 },
-		"--max-clients must be":                    func(c *Config) { c.MaxClients = 0 },
-		"must be between 0 and 5, not 6":           func(c *Config) { c.MaxClients, c.MaxClientsPerAddress = 5, 6 },
-		"30s is longer than --max-lease 1s":        func(c *Config) { c.MaxLease = time.Second },
-		"--default-capacity must be":               func(c *Config) { c.DefaultCapacity = []CapacityRule{{"a", -1}} },
-		"--default-capacity: pattern length":       func(c *Config) { c.DefaultCapacity = []CapacityRule{{"", 1}} },
-		`--default-capacity: pattern "a" is given`: func(c *Config) { c.DefaultCapacity = []CapacityRule{{"a", 1}, {"a", 2}} },
-		`pattern "[a" has an unclosed [`:           func(c *Config) { c.DefaultCapacity = []CapacityRule{{`\[[a-z]*`, 1}, {"[a", 1}} },
+		"--max-wait must be":                func(c *Config) { c.MaxWait = -1 },
+		"--max-clients must be":             func(c *Config) { c.MaxClients = 0 },
+		"must be between 0 and 5, not 6":    func(c *Config) { c.MaxClients, c.MaxClientsPerAddress = 5, 6 },
+		"30s is longer than --max-lease 1s": func(c *Config) { c.MaxLease = time.Second },
 	} {
 		if err := testConfig(change).Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error containing %q", err, want)

@@ -69,11 +69,14 @@ func (f *fakeBackend) execute(q semaphore.Request) (any, error) {
 		slices.Sort(page.Keys)
 		return page, nil
 	case semaphore.Acquire:
-		if s == nil && !q.Create {
+		if s == nil && !q.MayCreate() {
 			return nil, semaphore.ErrNoSemaphore
 		}
 		if s == nil {
 			s = &fakeSem{capacity: q.Capacity, holders: map[string]*semaphore.Grant{}}
+			if q.HasTemplateCapacity() {
+				s.capacity = q.Template.Capacity.Value
+			}
 			f.sems[q.Key] = s
 		}
 		return f.acquire(s, q)

@@ -65,7 +65,7 @@ func parseAcquire(p *parser) semaphore.Request {
 		r.GeneratedHolder = true
 	}
 
-	applyDefaultCapacity(&r, p.server.capacityRules)
+	r.Template = p.server.templates.Load().find(r.Key)
 	return r
 }
 
@@ -85,27 +85,6 @@ func parsePoll(p *parser) semaphore.Request {
 	p.call.isPoll = true
 	p.call.pollTimeout = p.duration("the timeout", 0, maxPollTimeout, "")
 	return nil
-}
-
-// capacityRule is a compiled CapacityRule.
-type capacityRule struct {
-	pattern  *glob.Glob
-	capacity int64
-}
-
-// applyDefaultCapacity gives a request without CAPACITY the capacity of the first rule that matches its key.
-func applyDefaultCapacity(r *semaphore.Acquire, rules []capacityRule) {
-	if r.Create {
-		return
-	}
-	for _, rule := range rules {
-		if rule.pattern.Match(r.Key) {
-			r.Capacity = rule.capacity
-			r.Create = true
-			r.DefaultCapacity = true
-			return
-		}
-	}
 }
 
 func parseRelease(p *parser) semaphore.Request {

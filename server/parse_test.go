@@ -11,7 +11,7 @@ import (
 )
 
 func parse(words ...string) (call, error) {
-	return parseOn(newTestConn(func(c *Config) { c.DefaultCapacity = []CapacityRule{{"api:*", 20}, {"*:x", 3}} }), words...)
+	return parseOn(newTestConn(func(c *Config) { c.Templates = []TemplateRule{capacityRule("api:*", 20), capacityRule("*:x", 3)} }), words...)
 }
 
 func parseOn(c *conn, words ...string) (parsed call, err error) {
@@ -30,9 +30,9 @@ func TestParse(t *testing.T) {
 		"sem.acquire k slots holder h permits 3 wait 3600000 lease 86400000 label l fresh capacity 0": semaphore.Acquire{
 			Key: "k", Holder: "h", Permits: 3, Wait: time.Hour, Lease: 24 * time.Hour, Label: "l", NewToken: true, Create: true},
 		"SEM.ACQUIRE k HOLDER h PERSIST WAIT 0":       semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: semaphore.Persist, Label: "127.0.0.1:51234"},
-		"SEM.ACQUIRE api:x HOLDER h LABEL l":          semaphore.Acquire{Key: "api:x", Holder: "h", Permits: 1, Create: true, Capacity: 20, DefaultCapacity: true, Label: "l"},
-		"SEM.ACQUIRE b:x HOLDER h LABEL l":            semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Create: true, Capacity: 3, DefaultCapacity: true, Label: "l"},
-		"SEM.ACQUIRE b:x HOLDER h LABEL l CAPACITY 9": semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Create: true, Capacity: 9, Label: "l"},
+		"SEM.ACQUIRE api:x HOLDER h LABEL l":          semaphore.Acquire{Key: "api:x", Holder: "h", Permits: 1, Template: capacityTemplate(20), Label: "l"},
+		"SEM.ACQUIRE b:x HOLDER h LABEL l":            semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Template: capacityTemplate(3), Label: "l"},
+		"SEM.ACQUIRE b:x HOLDER h LABEL l CAPACITY 9": semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Create: true, Capacity: 9, Template: capacityTemplate(3), Label: "l"},
 		"SEM.CREATE k 0":                              semaphore.Create{Key: "k"},
 		"SEM.CREATE k 5 LEASE 1 MAXLEASE 2 MAXHOLD 3 QUARANTINE 0 IDLE 5 MINTOKEN 7 IFABSENT": semaphore.Create{
 			Key: "k", Capacity: 5, MinToken: 7, IfAbsent: true, Settings: semaphore.Settings{

@@ -17,7 +17,6 @@ import (
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/budget"
-	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/tlslimit"
 	"github.com/semserver/semserver/semaphore"
@@ -31,17 +30,17 @@ const (
 
 // Server serves a backend over the Redis protocol. It is safe for concurrent use.
 type Server struct {
-	backend       semaphore.Backend
-	cfg           Config
-	metrics       *Metrics
-	commands      *commandTable
-	users         *Users
-	capacityRules []capacityRule
-	started       time.Time
-	runID         string
-	pollInterval  time.Duration // disconnectPollInterval, except in tests
-	backupTime    time.Duration // maxBackupTime, except in tests
+	backend      semaphore.Backend
+	cfg          Config
+	metrics      *Metrics
+	commands     *commandTable
+	users        *Users
+	started      time.Time
+	runID        string
+	pollInterval time.Duration // disconnectPollInterval, except in tests
+	backupTime   time.Duration // maxBackupTime, except in tests
 
+	templates         atomic.Pointer[templateList] // never nil
 	lastConnID        atomic.Uint64
 	pool              bufferPool
 	buffers           *budget.Budget
@@ -108,9 +107,7 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		}
 	}
 
-	for _, r := range cfg.DefaultCapacity {
-		s.capacityRules = append(s.capacityRules, capacityRule{pattern: glob.Compile(r.Pattern), capacity: r.Capacity})
-	}
+	s.SetTemplates(cfg.Templates)
 	return s
 }
 

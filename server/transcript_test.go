@@ -10,7 +10,7 @@ import (
 func TestTranscripts(t *testing.T) {
 	transcript.Run(t, "testdata/*.txt", func(t *testing.T, file string) []string {
 		r, _ := startInCluster(t, func(c *Config) {
-			c.DefaultCapacity = []CapacityRule{{"auto:*", 2}}
+			c.Templates = []TemplateRule{capacityRule("auto:*", 2)}
 			c.ClusterCommands = file == "cluster.txt"
 		})
 		return []string{r.addr}

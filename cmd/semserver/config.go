@@ -14,6 +14,7 @@ import (
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/certreload"
 	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/semfile"
 	"github.com/semserver/semserver/internal/version"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/server"
@@ -54,6 +55,10 @@ type config struct {
 	redisURL        string // empty in cluster mode
 	shutdownTimeout time.Duration
 	maxMemory       *int64 // nil for the default
+	defaultCapacity []server.TemplateRule
+
+	// fileTemplates is the section "semaphores" of the file, the only setting that has no flag.
+	fileTemplates []semfile.Entry
 
 	// The sources of the settings, for a reload.
 	args     []string
@@ -117,7 +122,7 @@ func (c *config) validate() error {
 
 	steps := []func() error{
 		c.completeBackend,
-		c.server.Validate,
+		c.completeServer,
 		c.monitor.Validate,
 		c.checkGrafanaURL,
 		c.checkBufferLimit,

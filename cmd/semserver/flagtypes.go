@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
 
+	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
 )
 
@@ -140,12 +141,13 @@ func parseHostNames(s string) ([]string, error) {
 	return names, nil
 }
 
-// parseCapacityRule parses PATTERN=N. The pattern may contain "=".
-func parseCapacityRule(s string) ([]server.CapacityRule, error) {
+// parseCapacityRule parses PATTERN=N into a template that has only a capacity. The pattern may contain "=".
+func parseCapacityRule(s string) ([]server.TemplateRule, error) {
 	i := strings.LastIndexByte(s, '=')
 	n, err := strconv.ParseInt(s[i+1:], 10, 64)
 	if i < 1 || err != nil {
 		return nil, errors.New("expected PATTERN=N, such as 'customer:*=4'")
 	}
-	return []server.CapacityRule{{Pattern: s[:i], Capacity: n}}, nil
+	template := semaphore.NewTemplate(semaphore.SomeInt(n), semaphore.Settings{}, nil)
+	return []server.TemplateRule{{Pattern: s[:i], Template: template}}, nil
 }

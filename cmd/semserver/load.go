@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semserver/semserver/internal/flagonce"
+	"github.com/semserver/semserver/internal/semfile"
 )
 
 const envPrefix = "SEMSERVER_"
@@ -176,7 +177,7 @@ func (c *config) loadEnv(flags *pflag.FlagSet, env []string) (map[string]bool, e
 	return setByEnv, nil
 }
 
-// loadFile applies a YAML or JSON file whose keys are flag names.
+// loadFile applies a YAML or JSON file whose keys are flag names, or "semaphores".
 func (c *config) loadFile(flags *pflag.FlagSet) error {
 	file, err := os.Open(c.file)
 	if err != nil {
@@ -196,6 +197,13 @@ func (c *config) loadFile(flags *pflag.FlagSet) error {
 	// Sorted, so that a file with several mistakes always reports the same one.
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		node := settings[name]
+		if name == semfile.Section {
+			if err := c.loadTemplates(&node); err != nil {
+				return err
+			}
+			continue
+		}
+
 		f := lookupSetting(flags, name)
 		if f == nil || name == "config" {
 			return fmt.Errorf("line %d: unknown setting %q", node.Line, name)

@@ -67,7 +67,7 @@ func TestRepeatableSettings(t *testing.T) {
 	} {
 		c, _ := mustLoad(t, args, env...)
 		equal(t, args, c.cluster.Join, []string{"a:1", "b:2", "c:3"})
-		equal(t, args, c.server.DefaultCapacity, []server.CapacityRule{{Pattern: "a,b*", Capacity: 1}, {Pattern: "c=d", Capacity: 2}})
+		equal(t, args, c.server.Templates, []server.TemplateRule{capacityRule("a,b*", 1), capacityRule("c=d", 2)})
 	}
 }
 

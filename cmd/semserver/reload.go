@@ -13,7 +13,9 @@ import (
 // reloadable has the keys of the configuration file that take effect without a restart. Each function applies its
 // setting from fresh, which is valid as a whole. Only run's goroutine calls them.
 var reloadable = map[string]func(a *app, fresh *config){
-	"log-level": func(a *app, fresh *config) { a.cfg.level.Set(logLevels[fresh.logLevel]) },
+	"log-level":        func(a *app, fresh *config) { a.cfg.level.Set(logLevels[fresh.logLevel]) },
+	"semaphores":       reloadTemplates,
+	"default-capacity": reloadTemplates,
 }
 
 // reload handles SIGHUP. The parts are independent. Each logs its result, and keeps its old values if a file is invalid.
@@ -80,7 +82,12 @@ func (c *config) reread() (*config, error) {
 		fresh.secretFile = ""
 	}
 	fresh.log = c.log
-	return fresh, fresh.validate()
+	if err := fresh.validate(); err != nil {
+		return nil, err
+	}
+
+	// The templates take effect now, but a new --max-lease or --redis only after a restart.
+	return fresh, fresh.checkServer(c.server, c.redisMode())
 }
 
 // isPipe reports whether path is a file such as /dev/stdin. Reading it again would block, or return nothing.

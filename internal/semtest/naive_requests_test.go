@@ -119,18 +119,29 @@ func (s *naiveSem) checkLease(lease time.Duration) error {
 	return nil
 }
 
-func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, error) {
-	if s == nil && !r.Create {
+// firstUse creates the semaphore for an Acquire, and keeps it unless that is rejected.
+func (n *naive) firstUse(r semaphore.Acquire, now time.Time) (any, error) {
+	template := cmp.Or(r.Template, new(semaphore.Template))
+	if !r.Create && !template.Capacity.Set {
 		return nil, semaphore.ErrNoSemaphore
 	}
-	if s == nil {
-		if r.Permits > r.Capacity && r.Capacity > 0 {
-			return nil, semaphore.Errorf(semaphore.CodeTooMany, "more than the capacity %d", r.Capacity)
-		}
-		n.lastID++
-		s = &naiveSem{id: n.lastID, key: r.Key, capacity: r.Capacity, implicit: true, provisional: !r.DefaultCapacity, used: now}
-		s.settings.Idle = semaphore.Some(Limits().DefaultIdle)
+	n.lastID++
+	s := &naiveSem{id: n.lastID, key: r.Key, capacity: r.Capacity, implicit: true, provisional: !template.Capacity.Set, used: now}
+	if template.Capacity.Set {
+		s.capacity = template.Capacity.Value
+	}
+	s.settings = semaphore.Settings{Idle: semaphore.Some(Limits().DefaultIdle)}.With(template.Settings)
+
+	reply, err := n.acquire(s, r, now)
+	if err == nil {
 		n.sems = append(n.sems, s)
+	}
+	return reply, err
+}
+
+func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, error) {
+	if s == nil {
+		return n.firstUse(r, now)
 	}
 	if err := s.checkLease(r.Lease); err != nil {
 		return nil, err
@@ -150,7 +161,7 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 		return n.supersede(s.queue[i], r, ticket, now)
 	}
 	kept := s.keptPosition(r.Holder)
-	if s.provisional && kept == 0 && r.Create && !r.DefaultCapacity && r.Capacity < s.capacity {
+	if s.provisional && kept == 0 && r.Create && r.Capacity < s.capacity {
 		return nil, semaphore.CapacityConflict(s.key, s.capacity, r.Capacity)
 	}
 	if len(s.queue) == 0 && r.Permits <= s.usage().Available {

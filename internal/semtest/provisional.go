@@ -13,8 +13,6 @@ func provisionalCases() []testCase {
 		{"LargerCapacityRunsUnderTheLimit", largerCapacityRunsUnderTheLimit},
 		{"KnownHoldersGetNoCapacityConflict", knownHoldersGetNoCapacityConflict},
 		{"CreateAndResizeSettleTheSemaphore", createAndResizeSettleTheSemaphore},
-		{"DefaultCapacityIsSettled", defaultCapacityIsSettled},
-		{"DefaultCapacityNeverConflicts", defaultCapacityNeverConflicts},
 	}
 }
 
@@ -68,17 +66,4 @@ func createAndResizeSettleTheSemaphore(s *sem) {
 			s.number(semaphore.Delete{Key: s.key, Force: true})
 		}
 	}
-}
-
-func defaultCapacityIsSettled(s *sem) {
-	s.grant(semaphore.Acquire{Holder: "a", Create: true, Capacity: 2, DefaultCapacity: true})
-	s.grant(withCapacity("b", 1))
-	equal(s, "IDLE", s.info().Settings.Idle, semaphore.Some(Limits().DefaultIdle))
-	s.resize(2)
-	equal(s, "IDLE is set after Resize", s.info().Settings.Idle.Set, false)
-}
-
-func defaultCapacityNeverConflicts(s *sem) {
-	s.grant(withCapacity("a", 2))
-	s.grant(semaphore.Acquire{Holder: "b", Create: true, Capacity: 1, DefaultCapacity: true})
 }

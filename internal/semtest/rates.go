@@ -19,6 +19,7 @@ func rateCases() []testCase {
 		{"NewerCostOfAWaiterCounts", newerCostOfAWaiterCounts},
 		{"RevokeRefundsOnlyTheBudget", revokeRefundsOnlyTheBudget},
 		{"ChangeOfTheBudgetKeepsItsLevel", changeOfTheBudgetKeepsItsLevel},
+		{"TemplateLimitsTheFirstGrants", templateLimitsTheFirstGrants},
 		{"IdleWaitsForAFullBucket", idleWaitsForAFullBucket},
 		{"PauseKeepsTheQueueInOrderOfPriority", pauseKeepsTheQueueInOrderOfPriority},
 	}

@@ -43,7 +43,7 @@ func parallelCases() []testCase {
 	return slices.Concat(
 		batchCases(), inspectCases(), capacityCases(), createCases(), fencingCases(), leaseCases(), settingsCases(),
 		waitCases(), fairnessCases(), concurrencyCases(), idempotencyCases(), revokeCases(),
-		provisionalCases(), hangUpCases(), ownerCases(),
+		provisionalCases(), templateCases(), hangUpCases(), ownerCases(),
 	)
 }
 

@@ -129,6 +129,15 @@ func TestWaiterWithCapacityRecreatesSemaphore(t *testing.T) {
 	})
 }
 
+func TestWaiterWithATemplateRecreatesSemaphore(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	f := newFixture(t, r.URL(), "--default-capacity", "k=5")
+	redisDo(t, r, "FLUSHALL")
+	wantNewerToken(t, f.waiter.Granted(), f.token)
+	awaitPermits(t, r, 0, 1) // the last known capacity, not that of the template
+}
+
 func TestWaiterDoesNotRecreateDeletedSemaphore(t *testing.T) {
 	t.Parallel()
 	servers := startServers(t, 2, redisd.Run(t).URL())

@@ -6,7 +6,7 @@
 --   cost, priority_ms      optional: 1 and 0 if missing
 --   wait_ms, waited_ms     optional: the WAIT, and how much of it has passed
 --   capacity               optional: create the semaphore with this capacity if it does not exist
---   default_capacity       optional: that capacity comes from the server's flag, not from the client
+--   template               optional: a packed table with settings for that semaphore, and perhaps another capacity
 --   max_waiters            optional: do not wait if the queue is this long
 --   fresh                  optional: take over the holder's grant or position
 --   requeued               optional: the server is sending a waiter again, so the limits of the queue do not apply
@@ -18,33 +18,35 @@
 
 local Acquire = {}
 
--- ensure_semaphore creates a missing semaphore if the request has a capacity. It returns an error message or nil.
--- It checks the request's permits first, so that a request that can never fit creates nothing.
-local function ensure_semaphore(request)
-  if not Sem.exists and not request.capacity then
-    return Errors.NO_SEMAPHORE
-  end
-
-  if request.permits > Limits.MAX_PERMITS then
-    -- Prefer the error that cluster mode would give.
-    local capacity = Sem.exists and Sem.capacity or request.capacity
-    return Permits.size_error(request.permits, capacity)
-      or string.format(Errors.PERMITS_LIMIT, Limits.MAX_PERMITS, request.permits)
-  end
-  if Sem.exists then
+-- config_to_create returns the argument of Lifecycle.create for a request, or nil if the request cannot create the
+-- semaphore.
+local function config_to_create(request)
+  local template = request.template and cmsgpack.unpack(request.template) or {settings = {}}
+  local capacity = template.capacity or request.capacity
+  if not capacity then
     return nil
   end
+  return {capacity = capacity, settings = template.settings, implicit = true, provisional = not template.capacity}
+end
 
-  local too_large = Permits.size_error(request.permits, request.capacity)
-  if too_large then
-    return too_large
+-- permits_limit_error rejects a request for more permits than one grant can have.
+local function permits_limit_error(permits, capacity)
+  if permits <= Limits.MAX_PERMITS then
+    return nil
   end
-  return Lifecycle.create({
-    capacity = request.capacity,
-    settings = {},
-    implicit = true,
-    provisional = not request.default_capacity,
-  })
+  -- Prefer the error that cluster mode would give.
+  return Permits.size_error(permits, capacity) or string.format(Errors.PERMITS_LIMIT, Limits.MAX_PERMITS, permits)
+end
+
+-- create_semaphore creates the semaphore for a request, or returns an error message. It checks the request against the
+-- new settings first, so that a request that can never be granted creates nothing.
+local function create_semaphore(request, config)
+  local settings = config.settings
+  return permits_limit_error(request.permits, config.capacity)
+    or Permits.size_error(request.permits, config.capacity)
+    or Leases.limit_error(request.lease_ms, settings.max_lease_ms or 0, settings.max_hold_ms or 0)
+    or Throttle.cost_error(request.cost or 1, settings.budget or 0)
+    or Lifecycle.create(config)
 end
 
 -- reissue gives a grant a new token and a new lease.
@@ -139,7 +141,7 @@ end
 -- expects_smaller_capacity reports whether two clients disagree: one has created the semaphore with CAPACITY 5, say,
 -- and this one sends CAPACITY 2. A grant could then exceed the limit that this client relies on.
 local function expects_smaller_capacity(request)
-  if not request.capacity or request.default_capacity then
+  if not request.capacity then
     return false
   end
   return Sem.provisional == 1 and request.capacity < Sem.capacity
@@ -288,20 +290,27 @@ end
 
 -- work returns the cost of a request if it is granted.
 local function work(request)
-  local cost = Work.for_permits(math.min(request.permits, Limits.MAX_PERMITS), request.member)
-  if not Sem.exists and request.capacity then
-    cost = cost + Lifecycle.fill_work(request.capacity)
-  end
-  return cost
+  return Work.for_permits(math.min(request.permits, Limits.MAX_PERMITS), request.member)
 end
 
 -- acquire grants permits, queues the request, or answers no_permit with the delay of the throttle.
 function Acquire.acquire(request)
-  local may_be_large = request.permits > 1 or not Sem.exists
-  if may_be_large and not Work.allows(work(request)) then
-    return 'deferred'
+  local message
+  if not Sem.exists then
+    local config = config_to_create(request)
+    if not config then
+      return 'error', Errors.NO_SEMAPHORE
+    end
+    if not Work.allows(work(request) + Lifecycle.fill_work(config.capacity)) then
+      return 'deferred'
+    end
+    message = create_semaphore(request, config)
+  elseif request.permits > 1 then
+    if not Work.allows(work(request)) then
+      return 'deferred'
+    end
+    message = permits_limit_error(request.permits, Sem.capacity)
   end
-  local message = ensure_semaphore(request)
   if message then
     return 'error', message
   end
@@ -333,7 +342,7 @@ function Acquire.acquire(request)
 
   message = Leases.request_error(request.lease_ms) or Permits.size_error(request.permits, Sem.capacity)
   if request.cost and not message then
-    message = Throttle.cost_error(request.cost)
+    message = Throttle.cost_error(request.cost, Sem.budget)
   end
   if message then
     return 'error', message

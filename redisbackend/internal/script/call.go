@@ -64,6 +64,10 @@ type Session struct {
 	requesters []byte
 	runs       []byte
 
+	// The template of the latest Acquire that had one, and its encoding.
+	templateID     uint64
+	packedTemplate packed
+
 	// Scratch space for encodeRuns.
 	runRequest  []byte
 	nextRequest []byte
@@ -170,7 +174,7 @@ func appendRequester(b []byte, op *Op) []byte {
 func (s *Session) encodeRuns(ops []*Op) {
 	s.runs = s.runs[:0]
 	for len(ops) > 0 {
-		s.runRequest = appendRequest(s.runRequest[:0], ops[0])
+		s.runRequest = s.appendRequest(s.runRequest[:0], ops[0])
 		length := s.runLength(ops, s.runRequest)
 		s.runs = msgp.AppendInt(s.runs, length)
 		s.runs = append(s.runs, s.runRequest...)
@@ -185,7 +189,7 @@ func (s *Session) runLength(ops []*Op, request []byte) int {
 
 	for length := 1; length < len(ops); length++ {
 		holder := ops[length].Holder()
-		s.nextRequest = appendRequest(s.nextRequest[:0], ops[length])
+		s.nextRequest = s.appendRequest(s.nextRequest[:0], ops[length])
 		if s.runHolders[holder] || !bytes.Equal(s.nextRequest, request) {
 			return length
 		}
@@ -196,10 +200,10 @@ func (s *Session) runLength(ops []*Op, request []byte) int {
 
 // appendRequest appends the argument of an operation's Lua function. The field "op" selects that function from
 // OPERATIONS in main.lua.
-func appendRequest(b []byte, op *Op) []byte {
+func (s *Session) appendRequest(b []byte, op *Op) []byte {
 	switch r := op.Request.(type) {
 	case semaphore.Acquire:
-		return appendAcquire(b, op, &r)
+		return s.appendAcquire(b, op, &r)
 	case semaphore.Release:
 		return appendMap(b, fields{{"op", "release"}, {"owner", r.Owner}, {"force", r.Force}, {"cost", &r.Cost}})
 	case semaphore.Renew:
@@ -259,10 +263,14 @@ func appendRequest(b []byte, op *Op) []byte {
 }
 
 // appendAcquire appends the request that acquire.lua describes.
-func appendAcquire(b []byte, op *Op, r *semaphore.Acquire) []byte {
+func (s *Session) appendAcquire(b []byte, op *Op, r *semaphore.Acquire) []byte {
 	waits := r.Wait > 0
-	// CAPACITY and FRESH have had their effect when the request was first queued.
+	// CAPACITY, the template and FRESH have had their effect when the request was first queued.
 	firstAttempt := !op.Requeued
+	var template packed
+	if r.Template != nil && firstAttempt {
+		template = s.packTemplate(r.Template)
+	}
 
 	return appendMap(b, fields{
 		{"op", "acquire"},
@@ -273,10 +281,20 @@ func appendAcquire(b []byte, op *Op, r *semaphore.Acquire) []byte {
 		{"wait_ms", &semaphore.OptionalDuration{Set: waits, Value: r.Wait}},
 		{"waited_ms", &semaphore.OptionalInt{Set: waits, Value: op.Waited.Milliseconds()}},
 		{"capacity", &semaphore.OptionalInt{Set: r.Create && firstAttempt, Value: r.Capacity}},
-		{"default_capacity", r.DefaultCapacity},
+		{"template", &template},
 		{"max_waiters", &semaphore.OptionalInt{Set: r.MaxWaiters > 0, Value: r.MaxWaiters}},
 		{"fresh", r.NewToken && firstAttempt},
 		{"requeued", op.Requeued},
 		{"server_full", op.ServerFull},
 	})
+}
+
+// packTemplate encodes a template as a string. Every Acquire carries it, but the library unpacks it only to create the
+// semaphore.
+func (s *Session) packTemplate(t *semaphore.Template) packed {
+	if t.ID != s.templateID {
+		s.templateID = t.ID
+		s.packedTemplate = appendMap(nil, fields{{"capacity", &t.Capacity}, {"settings", t.Settings}})
+	}
+	return s.packedTemplate
 }

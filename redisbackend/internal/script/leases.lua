@@ -2,18 +2,23 @@
 
 local Leases = {}
 
--- request_error explains why the settings forbid a requested lease, if they do.
-function Leases.request_error(lease_ms)
-  if lease_ms == Util.FOREVER and Sem.max_lease_ms > 0 then
-    return string.format(Errors.PERSIST_FORBIDDEN, 'MAXLEASE', Sem.max_lease_ms)
+-- limit_error explains why this MAXLEASE or MAXHOLD forbids a requested lease, if one does. 0 is no limit.
+function Leases.limit_error(lease_ms, max_lease_ms, max_hold_ms)
+  if lease_ms == Util.FOREVER and max_lease_ms > 0 then
+    return string.format(Errors.PERSIST_FORBIDDEN, 'MAXLEASE', max_lease_ms)
   end
-  if lease_ms == Util.FOREVER and Sem.max_hold_ms > 0 then
-    return string.format(Errors.PERSIST_FORBIDDEN, 'MAXHOLD', Sem.max_hold_ms)
+  if lease_ms == Util.FOREVER and max_hold_ms > 0 then
+    return string.format(Errors.PERSIST_FORBIDDEN, 'MAXHOLD', max_hold_ms)
   end
-  if Sem.max_lease_ms > 0 and lease_ms > Sem.max_lease_ms then
-    return string.format(Errors.LEASE_TOO_LONG, lease_ms, Sem.max_lease_ms)
+  if max_lease_ms > 0 and lease_ms > max_lease_ms then
+    return string.format(Errors.LEASE_TOO_LONG, lease_ms, max_lease_ms)
   end
   return nil
+end
+
+-- request_error is limit_error for the semaphore's settings.
+function Leases.request_error(lease_ms)
+  return Leases.limit_error(lease_ms, Sem.max_lease_ms, Sem.max_hold_ms)
 end
 
 -- start sets the lease_ms, expires_at and score of a grant, for a lease that starts now.

@@ -71,9 +71,14 @@ func randomRequest(random *rand.Rand) semaphore.Request {
 	case 4, 5:
 		return semaphore.Release{Key: "k", Holder: holder, Owner: owner}
 	}
+	var template *semaphore.Template
+	if random.IntN(4) == 0 {
+		settings.Quarantine, settings.MaxHold = setting(200*ms), setting(550*ms)
+		template = semaphore.NewTemplate(pick(random, semaphore.OptionalInt{}, semaphore.SomeInt(random.Int64N(6))), settings, nil)
+	}
 	return semaphore.Acquire{
 		Key: "k", Holder: holder, Permits: pick[int64](random, 1, 1, 1, 2), Lease: lease, Wait: pick(random, 0, time.Hour),
-		Create: random.IntN(8) == 0, Capacity: capacity, NewToken: random.IntN(8) == 0, DefaultCapacity: random.IntN(4) == 0,
+		Create: random.IntN(8) == 0, Capacity: capacity, NewToken: random.IntN(8) == 0, Template: template,
 		MaxWaiters: pick[int64](random, 0, 0, 0, 1, 3), Owner: owner,
 	}
 }
@@ -101,6 +106,10 @@ func withThrottle(random *rand.Rand, request semaphore.Request) semaphore.Reques
 	case semaphore.Acquire:
 		r.Priority = pick(random, 0, 0, 100*ms, 200*ms, semaphore.MaxPriority)
 		r.Cost = pick[int64](random, 0, 1, 5, 15, 30)
+		if r.Template != nil {
+			settings := r.Template.Settings.With(semaphore.Settings{Rate: rate, Budget: budget})
+			r.Template = semaphore.NewTemplate(r.Template.Capacity, settings, nil)
+		}
 		return r
 	case semaphore.Release:
 		if random.IntN(3) > 0 {
@@ -121,15 +130,20 @@ func withThrottle(random *rand.Rand, request semaphore.Request) semaphore.Reques
 // applyTo executes a batch in cluster mode, with the tickets that the next call will have.
 func (f *fixture) applyTo(state *fsm.State, batch []any) (results []Result) {
 	var data []byte
+	var requests []semaphore.Request
 	for _, request := range batch {
 		data = fsm.AppendRequest(data, request.(semaphore.Request))
+		requests = append(requests, request.(semaphore.Request))
 	}
+	store, _ := new(fsm.SentTemplates).Prepare(slices.Values(requests))
+	data = append(fsm.AppendRequest(nil, store), data...)
 	entry := fsm.NewEntry(fsm.NewestVersion, 1)
 	entry.Connect("node", 1, time.Second)
-	entry.Add(append(fsm.AppendBatch(nil, fsm.BatchHeader{Process: 1, First: f.tickets + 1, Requests: len(batch)}, f.limits, len(data)), data...))
+	entry.Add(append(fsm.AppendBatch(nil, fsm.BatchHeader{Process: 1, First: f.tickets + 1, Requests: 1 + len(batch)}, f.limits, len(data)), data...))
 	out, err := state.Apply(entry.Seal(fsm.Time(f.now.UnixMicro()), 0), 1, func(uint64) bool { return true })
 	f.equal(err, nil)
-	for _, reply := range out.Batches[0].Replies {
+	f.tickets++ // for the request that has stored the templates
+	for _, reply := range out.Batches[0].Replies[1:] {
 		results = append(results, Result{Reply: reply})
 	}
 	for _, event := range out.Events {

@@ -46,6 +46,9 @@ func partOf(rate *semaphore.OptionalRate, number any) ratePart {
 	return ratePart{rate: rate, number: number}
 }
 
+// packed is a MessagePack value that Lua sees as a string, or as nil if it is empty.
+type packed []byte
+
 // Bytes that start a MessagePack value.
 const (
 	map16      = 0xde // a map whose size follows in two bytes
@@ -80,6 +83,8 @@ func isOmitted(value any) bool {
 		return !v.Set
 	case ratePart:
 		return !v.rate.Set
+	case *packed:
+		return len(*v) == 0
 	default:
 		return false
 	}
@@ -91,6 +96,8 @@ func appendValue(b []byte, value any) []byte {
 		return msgp.AppendBool(b, v)
 	case string:
 		return msgp.AppendString(b, v)
+	case *packed:
+		return msgp.AppendStringFromBytes(b, *v)
 	case int:
 		return msgp.AppendInt(b, v)
 	case int64:

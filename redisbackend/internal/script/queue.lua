@@ -27,7 +27,7 @@ end
 -- remove_if_unservable takes a waiter out of the queue if it has become too large, or if its server is gone. It
 -- reports whether it did.
 local function remove_if_unservable(waiter)
-  local too_large = Permits.size_error(waiter.permits, Sem.capacity) or Throttle.cost_error(waiter.cost)
+  local too_large = Permits.size_error(waiter.permits, Sem.capacity) or Throttle.cost_error(waiter.cost, Sem.budget)
   if too_large then
     Waiters.finish(waiter)
     Servers.notify(waiter, 'error', too_large)

@@ -145,3 +145,22 @@ func TestAdoptedKeysGetNoDefaultIdle(t *testing.T) {
 	a.advance(48 * time.Hour)
 	a.want("0", Maintain{})
 }
+
+func TestFirstUseAdoptsRawKeysWithItsTemplate(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.raw("RPUSH", "k:permits", "p", "p", "p")
+	a.rawAcquire("raw", "inf")
+
+	rate := semaphore.NewRate(1, time.Hour, 0)
+	first := acquire("x")
+	first.Template = semaphore.NewTemplate(semaphore.SomeInt(3), semaphore.Settings{Rate: rate, Idle: semaphore.Some(time.Minute)}, nil)
+	a.want("x@0 nil", first, acquire("y"))
+	a.wantPermits(1, 2)
+	a.equal(a.info().Settings, semaphore.Settings{Rate: rate}) // no IDLE, because raw clients make no calls
+}
+
+func TestRequeuedWaiterDoesNotCreateFromItsTemplate(t *testing.T) {
+	waiter := wait("x")
+	waiter.Template = semaphore.NewTemplate(semaphore.SomeInt(1), semaphore.Settings{}, nil)
+	newFixture(t).server("a").want("NOSEM", &Op{Request: waiter, Ticket: 1, Requeued: true})
+}

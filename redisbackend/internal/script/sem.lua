@@ -77,7 +77,7 @@ local FIELDS = {
   -- lifecycle.lua
   'capacity',
   'implicit',            -- 1 if an acquire has created the semaphore, until a create or a resize confirms it
-  'provisional',         -- 1 if it is implicit, and its capacity came from the client instead of the server's flag
+  'provisional',         -- 1 if it is implicit, and its capacity came from the client instead of a template
   'last_used_at',        -- where idle_ms counts from
 
   -- throttle.lua

@@ -95,10 +95,10 @@ function Throttle.is_at_rest()
   return pause_us() == 0 and Bucket.is_full(rate) and Bucket.is_full(budget)
 end
 
--- cost_error rejects an estimate that exceeds the budget of a whole period.
-function Throttle.cost_error(cost)
-  if budget and cost > budget.amount then
-    return string.format(Errors.COST_TOO_HIGH, cost, budget.amount)
+-- cost_error rejects an estimate that exceeds amount, the budget of a whole period. An amount of 0 is no budget.
+function Throttle.cost_error(cost, amount)
+  if amount > 0 and cost > amount then
+    return string.format(Errors.COST_TOO_HIGH, cost, amount)
   end
   return nil
 end

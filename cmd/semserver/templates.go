@@ -1,0 +1,78 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/redisbackend"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server"
+)
+
+// loadTemplates reads the section "semaphores" of the file.
+func (c *config) loadTemplates(section *yaml.Node) error {
+	entries, err := semfile.ParseTemplates(section)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if entry.MinToken != 0 {
+			return entry.Errorf("min-token", "a template cannot have a min-token; set it with semctl apply")
+		}
+		// A reload compares this text. The section's own text would hide a change in an anchor outside of it.
+		c.fromFile[semfile.Section] += fmt.Sprintf("%q %d ", entry.Name, templateOf(entry).ID)
+	}
+	c.fileTemplates = entries
+	return nil
+}
+
+func templateOf(entry semfile.Entry) *semaphore.Template {
+	var groups []semaphore.SetGroup
+	for _, g := range entry.Groups {
+		groups = append(groups, g.Request(""))
+	}
+	return semaphore.NewTemplate(entry.Capacity, entry.Settings, groups)
+}
+
+// completeServer sets the server's templates, and validates its settings. The templates of the file come first, and
+// then one for each --default-capacity.
+func (c *config) completeServer() error {
+	for _, entry := range c.fileTemplates {
+		c.server.Templates = append(c.server.Templates, server.TemplateRule{Pattern: entry.Name, Template: templateOf(entry)})
+	}
+	c.server.Templates = append(c.server.Templates, c.defaultCapacity...)
+	return c.checkServer(c.server, c.redisMode())
+}
+
+// checkServer validates the settings of a server that has the templates of c.
+func (c *config) checkServer(cfg server.Config, redisMode bool) error {
+	cfg.Templates = c.server.Templates
+	err := cfg.Validate()
+	if invalid, ok := errors.AsType[*server.TemplateError](err); ok {
+		return c.locateTemplate(invalid)
+	}
+	if err != nil || !redisMode {
+		return err
+	}
+
+	for i, rule := range cfg.Templates {
+		if err := redisbackend.CheckTemplate(rule.Template); err != nil {
+			return c.locateTemplate(&server.TemplateError{Index: i, Pattern: rule.Pattern, Err: err})
+		}
+	}
+	return nil
+}
+
+// locateTemplate adds the line or the flag that the template came from.
+func (c *config) locateTemplate(err *server.TemplateError) error {
+	if err.Index >= len(c.fileTemplates) {
+		return fmt.Errorf("--default-capacity %q: %w", err.Pattern, err.Err)
+	}
+	return fmt.Errorf("--config %s: %w", c.file, c.fileTemplates[err.Index].Errorf("match", "%w", err))
+}
+
+// reloadTemplates applies the section "semaphores" and --default-capacity.
+func reloadTemplates(a *app, fresh *config) { a.server.SetTemplates(fresh.server.Templates) }

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server"
+)
+
+func capacityRule(pattern string, capacity int64) server.TemplateRule {
+	return server.TemplateRule{Pattern: pattern, Template: semaphore.NewTemplate(semaphore.SomeInt(capacity), semaphore.Settings{}, nil)}
+}
+
+func TestTemplatesOfTheFileComeBeforeDefaultCapacity(t *testing.T) {
+	file := writeFile(t, `
+semaphores:
+  - match: llm-*
+    rate: 950/1m
+    groups:
+      - {name: acme, weight: 3}
+`)
+	c, _ := mustLoad(t, "--default-capacity=*=4 --config="+file)
+
+	settings := semaphore.Settings{Rate: semaphore.NewRate(950, time.Minute, 0)}
+	groups := []semaphore.SetGroup{{Group: "acme", Reset: true, Weight: semaphore.SomeInt(3)}}
+	llm := server.TemplateRule{Pattern: "llm-*", Template: semaphore.NewTemplate(semaphore.OptionalInt{}, settings, groups)}
+	equal(t, "templates", c.server.Templates, []server.TemplateRule{llm, capacityRule("*", 4)})
+}
+
+func TestInvalidTemplateNamesItsLine(t *testing.T) {
+	const redis = "--redis=redis://localhost"
+	for _, tt := range []struct{ want, flags, entry string }{
+		{`line 3: unknown key "rat"`, "", "{match: b, rat: 1/1s}"},
+		{"line 3: a template cannot have a min-token", "", "{match: b, min-token: 5}"},
+		{`line 3: template "b": lease 2m0s is longer than --max-lease 1m0s`, "--max-lease=1m", "{match: b, lease: 2m}"},
+		{`line 3: template "ab": it would never apply, because "a*" comes first`, "", "{match: ab}"},
+		{`--default-capacity "a*": it would never apply`, "--default-capacity=a*=1", "{match: b}"},
+		{`line 3: template "b": groups and group-limit are only available in cluster mode`, redis, "{match: b, groups: [{name: g}]}"},
+		{`line 3: template "b": groups and group-limit`, redis, "{match: b, group-limit: 1}"},
+		{`line 3: template "b": the capacity can be at most 100000`, redis, "{match: b, capacity: 100001}"},
+		{`--default-capacity "c": the capacity can be at most 100000`, redis + " --default-capacity=c=100001", "{match: b}"},
+	} {
+		wantError(t, tt.want, tt.flags+" --config="+writeFile(t, "semaphores:\n- match: a*\n- "+tt.entry))
+	}
+}
+
+func TestReloadChecksTemplatesAgainstTheSettingsInEffect(t *testing.T) {
+	file := writeFile(t, "max-lease: 1m")
+	cfg, _ := mustLoad(t, "--config="+file)
+	reloadWith(t, newApp(cfg), file, "max-lease: 1h\nsemaphores: [{match: a, lease: 2m}]", "not reloaded", "line 2", "--max-lease 1m0s")
+}

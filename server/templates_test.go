@@ -1,0 +1,71 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+func capacityTemplate(capacity int64) *semaphore.Template {
+	return semaphore.NewTemplate(semaphore.SomeInt(capacity), semaphore.Settings{}, nil)
+}
+
+func capacityRule(pattern string, capacity int64) TemplateRule {
+	return TemplateRule{Pattern: pattern, Template: capacityTemplate(capacity)}
+}
+
+// numberedRules returns rules with different patterns, each with that many groups.
+func numberedRules(count, groups int) (rules []TemplateRule) {
+	template := &semaphore.Template{Groups: make([]semaphore.SetGroup, groups)}
+	for i := range count {
+		rules = append(rules, TemplateRule{Pattern: fmt.Sprint(i), Template: template})
+	}
+	return rules
+}
+
+func TestLastTemplateIsInvalid(t *testing.T) {
+	longLease := &semaphore.Template{Settings: semaphore.Settings{Lease: semaphore.Some(25 * time.Hour)}}
+	for want, rules := range map[string][]TemplateRule{
+		"CAPACITY is out of range":          {capacityRule("a", -1)},
+		"length of the pattern":             {capacityRule("", 1)},
+		"unclosed [":                        {capacityRule(`\[[a-z]*`, 1), capacityRule("[a", 1)},
+		`"a?" comes first`:                  {capacityRule("a?", 1), capacityRule("a?", 2)},
+		`"llm-*" comes first`:               {capacityRule("llm-*", 1), capacityRule("llm-large", 2)},
+		"longer than --max-lease 24h":       {{Pattern: "a", Template: longLease}},
+		"at most 1000 templates":            numberedRules(1001, 0),
+		"can have 1000 groups, not 1001":    numberedRules(1, 1001),
+		"together can have at most 10000 g": numberedRules(11, 1000),
+	} {
+		err := testConfig(func(c *Config) { c.Templates = rules }).Validate()
+		invalid, ok := errors.AsType[*TemplateError](err)
+		if !ok || invalid.Index != len(rules)-1 || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error about the last template that contains %q", err, want)
+		}
+	}
+}
+
+func TestPatternsMayOverlap(t *testing.T) {
+	var rules []TemplateRule
+	for _, pattern := range []string{"llm-large", "llm-*", `a\*`, `a\*b`, "b*c*", "b*", "*"} {
+		rules = append(rules, capacityRule(pattern, 1))
+	}
+	if err := testConfig(func(c *Config) { c.Templates = rules }).Validate(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestCapacityNeedsNoPermissionIfTheTemplateOverridesIt(t *testing.T) {
+	_, users := withUsers(t, "user app on >sesame ~* +sem.acquire +sem.reconcile")
+	r := start(t, users, func(c *Config) {
+		c.Templates = []TemplateRule{capacityRule("fixed", 1), {Pattern: "open", Template: &semaphore.Template{}}}
+	})
+	app := r.login(t, "app")
+	app.send("SEM.ACQUIRE fixed HOLDER a CAPACITY 100").want(grantOf("a", 1))
+	app.send("SEM.ACQUIRE open CAPACITY 100").want(noCommand("sem.create"))
+	app.send("SEM.ACQUIRE other CAPACITY 100").want(noCommand("sem.create"))
+	app.send("SEM.RECONCILE fixed CAPACITY 100").want(noCommand("sem.create"))
+}
