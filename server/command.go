@@ -188,7 +188,8 @@ func (t *commandTable) inGroup(group string) []*command {
 
 // permissions returns everything that an ACL rule can name.
 func (t *commandTable) permissions() []acl.Permission {
-	var all []acl.Permission
+	administrative := command{flags: flagAdmin}
+	all := []acl.Permission{{Name: PermissionProfile, Categories: administrative.categories()}}
 	for name, c := range t.byName {
 		all = append(all, acl.Permission{Name: name, Categories: c.categories()})
 

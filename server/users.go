@@ -10,6 +10,10 @@ import (
 	"github.com/semserver/semserver/internal/filewatch"
 )
 
+// PermissionProfile allows a user to read the server's profiles over HTTP. It belongs to no command, and has the ACL
+// categories of an administrative one.
+const PermissionProfile = "pprof"
+
 // Users is a reloadable set of users. It must not be shared between servers.
 type Users struct {
 	path    string

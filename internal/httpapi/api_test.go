@@ -60,10 +60,14 @@ func (f *fixture) Do(requests []semaphore.Request) []semaphore.Reply {
 func newFixture(t *testing.T, acl string, options ...func(*Config)) *fixture {
 	t.Helper()
 	f := newUnconnectedFixture(t, acl, options...)
-	f.addr = serve(t, f.api)
-	f.connect = func() net.Conn { return dial(t, f.addr) }
-	t.Cleanup(func() { f.commands.Shutdown(context.Background()) })
+	f.listen()
 	return f
+}
+
+func (f *fixture) listen() {
+	f.addr = serve(f.T, f.api)
+	f.connect = func() net.Conn { return dial(f.T, f.addr) }
+	f.Cleanup(func() { f.commands.Shutdown(context.Background()) })
 }
 
 // newUnconnectedFixture creates the semaphores s and t, each with one permit.

@@ -1,10 +1,11 @@
 // Package httpapi serves everything that uses HTTP:
 //
-//	/         the web console
-//	/v1       the JSON API, described by openapi.yaml
-//	/livez    200 while the process is running
-//	/readyz   200 while the backend can execute requests, otherwise 503 and the reason
-//	/metrics  Prometheus metrics
+//	/             the web console
+//	/v1           the JSON API, described by openapi.yaml
+//	/livez        200 while the process is running
+//	/readyz       200 while the backend can execute requests, otherwise 503 and the reason
+//	/metrics      Prometheus metrics
+//	/debug/pprof  Go's profiles, for administrators
 //
 // The API is a thin layer over the commands of the Redis protocol. It turns a request into a SEM command (body.go),
 // runs that in a [server.Session], and encodes the reply as a struct of package wire. So validation, defaults and

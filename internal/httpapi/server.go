@@ -149,6 +149,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", s.apiRoutes())
+	mux.Handle("/debug/pprof/", s.profileRoutes())
 	mux.HandleFunc("GET /metrics", s.serveMetrics)
 	mux.Handle("GET /livez", probe(func() error { return nil }))
 	mux.Handle("GET /readyz", probe(s.checkReady))
