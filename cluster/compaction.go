@@ -39,6 +39,9 @@ func (n *Node) compactLog(ctx context.Context) {
 		if err == nil || errors.Is(err, errChangeInProgress) {
 			return
 		}
+		if ctx.Err() != nil {
+			return // the shutdown has interrupted it
+		}
 
 		n.cfg.Logger.Error("snapshot failed; the log grows until one succeeds", "error", err, "retry_in", snapshotFailurePause)
 		select {

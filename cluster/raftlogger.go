@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net"
 	"slices"
@@ -67,19 +68,62 @@ func (s *slogSink) levelFor(level hclog.Level, message string, args []any) slog.
 	if !allowed {
 		return slog.LevelDebug
 	}
+	if isInterruptedTransfer(message, args) {
+		return slog.LevelWarn
+	}
 	return slogLevel(level)
 }
 
-// isRoutine reports whether a warning is a normal part of an election or of catching up.
+// routineMessages are the prefixes of Raft's warnings and errors that need no attention. Any other message keeps its
+// level. In hashicorp/raft 1.7, the remaining errors come from the disk or from a bug.
+var routineMessages = []string{
+	// Elections. Package membership warns if there is no quorum.
+	"heartbeat timeout reached",
+	"Election timeout reached",
+	"no known peers",
+	"not part of stable configuration",
+	"rejecting vote request",
+	"rejecting pre-vote request",
+	"new leader elected",
+	"peer has newer term",
+
+	// A follower catches up, or drops what a former leader did not commit.
+	"failed to get previous log",
+	"previous log term mis-match",
+	"appendEntries rejected",
+	"clearing log suffix",
+
+	// A peer has stopped in the middle of an RPC. If it is still there, it logs that this node is unreachable.
+	"failed to decode incoming command",
+	"failed to flush response",
+
+	// Node.Snapshot retries during a membership change, and its callers report every other failure.
+	"failed to take snapshot",
+	"found temporary snapshot",
+}
+
 func isRoutine(message string) bool {
-	prefixes := []string{
-		"heartbeat timeout reached",
-		"no known peers",
-		"failed to get previous log",
-		"appendEntries rejected",
-		"peer has newer term",
+	return slices.ContainsFunc(routineMessages, func(prefix string) bool { return strings.HasPrefix(message, prefix) })
+}
+
+// isInterruptedTransfer reports whether a snapshot has arrived only in part, as when its sender stops. The next leader
+// sends it again. Raft uses one of these messages also if this node cannot write the file.
+func isInterruptedTransfer(message string, args []any) bool {
+	if message != "failed to copy snapshot" && message != "failed to receive whole snapshot" {
+		return false
 	}
-	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(message, prefix) })
+	_, diskFailed := errors.AsType[*fs.PathError](errorIn(args))
+	return !diskFailed
+}
+
+// errorIn returns the error among a message's arguments, or nil.
+func errorIn(args []any) error {
+	for _, a := range args {
+		if err, ok := a.(error); ok {
+			return err
+		}
+	}
+	return nil
 }
 
 // isPeerFailure reports whether an RPC failed. Package membership logs that once per outage.
@@ -96,19 +140,12 @@ func isPeerFailure(message string, args []any) bool {
 	return false
 }
 
-// hasRoutineError reports whether a connection has ended, or a follower needs a snapshot instead of entries.
+// hasRoutineError reports whether a connection has ended, this node is stopping, or a follower needs a snapshot instead of
+// entries.
 func hasRoutineError(args []any) bool {
-	for _, a := range args {
-		err, ok := a.(error)
-		if !ok {
-			continue
-		}
-		ended := errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, raft.ErrTransportShutdown)
-		if ended || errors.Is(err, raft.ErrLogNotFound) {
-			return true
-		}
-	}
-	return false
+	err := errorIn(args)
+	routine := []error{net.ErrClosed, syscall.ECONNRESET, raft.ErrTransportShutdown, raft.ErrRaftShutdown, raft.ErrLogNotFound}
+	return slices.ContainsFunc(routine, func(target error) bool { return errors.Is(err, target) })
 }
 
 // slogLevel maps a level. Raft's info messages are too detailed for our info level.
