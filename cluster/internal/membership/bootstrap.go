@@ -166,7 +166,9 @@ func (b *bootstrapper) join(ctx context.Context, cluster string, nodes []probeRe
 		return nil
 	}
 
-	b.self.logLimited(slog.LevelError, "join rejected", "cluster", cluster, "error", err)
+	// Most rejections pass. For example, the leader cannot resolve the name of a new pod for the first few seconds. If one
+	// lasts, the server logs an error, because status keeps the node from becoming ready.
+	b.self.logLimited(slog.LevelWarn, "cannot join yet; retrying", "cluster", cluster, "error", err)
 	b.self.release(cluster)
 	return fmt.Errorf("%w: %w", errJoinRejected, err)
 }

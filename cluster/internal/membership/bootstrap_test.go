@@ -165,6 +165,28 @@ func TestFounderResumesAfterWritingFirstEntry(t *testing.T) {
 	})
 }
 
+func TestVoterWithoutLogReportsOnlyALostFounder(t *testing.T) {
+	const stuck = "never received the log"
+	simulate(t, func(s *sim) {
+		n := s.newNodes(3, 3)
+		s.start(n[0])
+		n[0].endpoint.blockRaft()
+		s.start(n[1:]...)
+		s.waitLog(n[0], "cluster formed")
+		s.stop(n[0], n[1])
+		s.must(n[1].store.SetUint64([]byte("CurrentTerm"), 1)) // as if it had voted
+		s.start(n[1])
+
+		time.Sleep(absencePatience - time.Second)
+		equal(s, "errors during a reboot of the founder", n[1].log.Count(stuck), 0)
+		time.Sleep(time.Minute)
+		equal(s, "errors", n[1].log.Count(stuck), 1)
+
+		s.start(n[0])
+		s.waitLog(n[1], "msg=resolved")
+	})
+}
+
 func TestEmptyNodeDoesNotChooseBetweenClusters(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newNode(s.newCluster(1)[0], s.newCluster(1)[0])

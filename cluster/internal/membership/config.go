@@ -17,6 +17,7 @@ const (
 	changeTimeout    = 10 * time.Second // how long one membership change may take
 	discoveryTimeout = 10 * time.Second // how long a node looks for its cluster before it gives up
 	unreachableAfter = 3 * time.Second  // how long a member may be silent before it is unreachable
+	absencePatience  = 5 * time.Minute  // how long a member may be away, as for a reboot, before that is an error
 	logInterval      = 30 * time.Second // the minimum time between repeats of a log message
 )
 

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 
@@ -25,9 +26,15 @@ func (m *Manager) Admit(purpose transport.Purpose, peer transport.Peer) error {
 	case peer.Node == m.self.id:
 		return errDuplicate
 	case !m.duplicateCheckPassed.Load():
-		return errStarting
+		return transport.NotYet(errStarting)
 	}
-	return m.self.pin(peer.Cluster)
+
+	// A node that has lost its disk is dialed as the old member until it has joined.
+	err := m.self.pin(peer.Cluster)
+	if errors.Is(err, errNoCluster) {
+		return transport.NotYet(err)
+	}
+	return err
 }
 
 // DialRaft connects to the member that Raft knows at address, or to its new address if it has moved. It

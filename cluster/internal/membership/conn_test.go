@@ -14,15 +14,20 @@ func TestAdmitPinsReservation(t *testing.T) {
 			return n.Admit(transport.Raft, transport.Peer{Cluster: cluster, Node: "peer"})
 		}
 		startRaft := s.listen(n)
-		equal(s, "Admit before Start", admit("x"), errStarting)
+		equal(s, "Admit before Start", admit("x"), transport.NotYet(errStarting))
 		startRaft()
 		settle()
-		equal(s, "Admit without a cluster", admit(""), errNoCluster)
+		equal(s, "Admit without a cluster", admit(""), transport.NotYet(errNoCluster))
 		s.must(n.self.reserve("x", nil))
 		s.wantError(admit("y"), "belongs to cluster x")
 		s.must(admit("x"))
 		time.Sleep(2 * discoveryTimeout)
+		s.waitLog(n, "restart the node")
+
+		// A rejected join does this. The leader may have connected just before, to the member that this node replaces.
+		n.self.release("x")
 		equal(s, "reservation", n.cluster(), "x")
+		equal(s, "errors", n.log.Count("level=ERROR"), 0)
 	})
 }
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/internal/loglimit"
 )
 
 // flapInterval is the minimum time between two warnings about the same peer.
@@ -109,5 +111,39 @@ func (h *peerHealth) sweep() {
 
 	for _, r := range recovered {
 		h.succeeded(r.ID, r.Address)
+	}
+}
+
+// absences has the members that this node has found unreachable as the leader, by ID.
+type absences map[string]*absence
+
+type absence struct {
+	loglimit.Problem
+	log *slog.Logger // names the member, even after its removal
+}
+
+// check logs an error for each member that stays unreachable, and the end of that. Only the leader starts counting, so
+// that the cluster logs one error. Without a leader, all nodes report that they are not ready.
+func (a absences) check(h *peerHealth) {
+	unreachable := func(id string) bool { return h.self.isMember(id) && h.list.get(id).role() == RoleUnreachable }
+	for id, member := range a {
+		if !unreachable(id) {
+			member.End(member.log)
+			delete(a, id)
+		}
+	}
+	if !h.self.leading() {
+		return
+	}
+
+	for _, s := range h.self.servers() {
+		id := string(s.ID)
+		if !unreachable(id) {
+			continue
+		}
+		if a[id] == nil {
+			a[id] = &absence{log: h.logger(id, string(s.Address))}
+		}
+		a[id].Persists(a[id].log, absencePatience, "node stays unreachable; start it, replace it, or remove it with semctl node remove")
 	}
 }

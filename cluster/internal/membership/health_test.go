@@ -61,3 +61,30 @@ func TestFormerLeaderLogsRecovery(t *testing.T) {
 		s.waitLog(n[0], "node is reachable again")
 	})
 }
+
+func TestLastingOutageIsOneError(t *testing.T) {
+	for name, end := range map[string]func(s *sim, leader, absent *node){
+		"restart": func(s *sim, _, absent *node) { s.start(absent) },
+		"removal": func(s *sim, leader, absent *node) {
+			_, err := leader.Remove(s.Context(), absent.cfg.Label)
+			s.must(err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(s *sim) {
+				n := s.newCluster(3)
+				errorCount := func() int { return n[0].log.Count("level=ERROR") + n[1].log.Count("level=ERROR") }
+				s.stop(n[2])
+				time.Sleep(absencePatience - time.Second)
+				equal(s, "errors during a reboot", errorCount(), 0)
+
+				time.Sleep(time.Minute)
+				equal(s, "errors", errorCount(), 1)
+				equal(s, "errors that name the node", n[0].log.Count(`semctl node remove" node=`+n[2].id()), 1)
+
+				end(s, n[0], n[2])
+				s.waitLog(n[0], "msg=resolved")
+			})
+		})
+	}
+}

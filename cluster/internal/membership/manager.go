@@ -111,7 +111,7 @@ func (m *Manager) Close() {
 
 // reconcileLoop runs the bootstrapper while the node is empty, and the reconciler afterwards.
 func (m *Manager) reconcileLoop() {
-	r := &reconciler{self: m.self, client: m.client, list: m.list, changer: m.changer, started: time.Now()}
+	r := &reconciler{self: m.self, client: m.client, list: m.list, changer: m.changer}
 
 	// A member that is not at its configured address has either moved, or runs on a copy of another node's data
 	// directory. Look for the original before allowing Raft connections. If discover finds it, it stops this node.
@@ -136,9 +136,11 @@ func (m *Manager) reconcileLoop() {
 
 // refreshLoop keeps the member list and its file up to date.
 func (m *Manager) refreshLoop(file *memberFile) {
+	absent := absences{}
 	for m.running() {
 		m.list.refresh(m.ctx)
 		m.health.sweep()
+		absent.check(m.health)
 		err := file.save(m.list)
 		m.self.logIfError(slog.LevelWarn, "cannot write the cached member list", err)
 

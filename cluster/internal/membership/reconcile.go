@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/internal/loglimit"
+
 	"github.com/semserver/semserver/cluster/internal/storage"
 )
 
@@ -24,8 +26,8 @@ type reconciler struct {
 	list    *memberList
 	changer *changer
 
-	started time.Time
-	catchUp catchUp // zero while this node does not lead
+	catchUp catchUp          // zero while this node does not lead
+	noLog   loglimit.Problem // see checkLogArrives
 
 	// For checkJoinAddresses.
 	foundOwnCluster bool      // discovery has found another member since the start
@@ -45,7 +47,21 @@ func (r *reconciler) step(ctx context.Context) time.Duration {
 		r.rejoin(ctx)
 	}
 	r.checkJoinAddresses(ctx)
+	r.checkLogArrives()
 	return r.self.interval()
+}
+
+// checkLogArrives logs an error if this node has stored a term, which ties it to its cluster, but gets no log. It cannot
+// become the leader then. If the founder is gone for good, the node is stuck, and only the operator can free it.
+func (r *reconciler) checkLogArrives() {
+	leader, _ := r.self.leader()
+	if leader != "" || r.self.raft.LastIndex() > 0 {
+		r.noLog.End(r.self.Logger)
+		return
+	}
+	r.noLog.Persists(r.self.Logger, absencePatience,
+		"this node has voted but never received the log: if the node that formed the cluster is lost, empty the data directory",
+		"cluster", r.self.cluster())
 }
 
 // lead updates the leader's own address and promotes the non-voters that have caught up.
@@ -135,20 +151,12 @@ func (r *reconciler) rejoin(ctx context.Context) {
 	leader := r.list.findLeader(ctx)
 	if leader == "" {
 		r.reportMissingQuorum()
-
-		// This node has stored a term, which ties it to its cluster, but has no log, so it cannot become the leader.
-		// If the founder is gone for good, the node is stuck, and only the operator can free it.
-		if r.self.raft.LastIndex() == 0 && time.Since(r.started) > discoveryTimeout {
-			r.self.logLimited(slog.LevelError,
-				"this node has voted but never received the log: if the node that formed the cluster is lost, empty the data directory",
-				"cluster", r.self.cluster())
-		}
 		return
 	}
 
 	err := r.client.join(ctx, leader, rejoinTimeout)
 	if !temporary(err) {
-		r.self.logIfError(slog.LevelWarn, "join rejected", err)
+		r.self.logIfError(slog.LevelWarn, "cannot join yet; retrying", err)
 	}
 }
 

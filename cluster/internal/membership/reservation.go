@@ -70,12 +70,13 @@ func (b *bootstrapper) handleReserve(from transport.Peer, req request) error {
 func (n *localNode) release(cluster string) {
 	n.pinMu.Lock()
 	defer n.pinMu.Unlock()
+	if n.pinned.Load() {
+		return
+	}
+
 	err := n.Identity.Update(func(id *storage.Identity) error {
 		if id.Cluster != cluster || n.hasState() {
 			return nil // there is no such reservation
-		}
-		if n.pinned.Load() {
-			return fmt.Errorf("cluster %s has already connected to this node; restart the node", cluster)
 		}
 		id.Cluster = ""
 		id.Founder = nil
@@ -146,7 +147,14 @@ func (w *reservationWatch) expire(self *localNode, nodes []probeResult) {
 	// If this node is the founder, the reservation is left over from before a restart. An attempt of the running
 	// process would have ended within the round in which it started.
 	ownAttempt := founder.Node == self.id
-	if founderMovedOn || ownAttempt || time.Since(w.lastAlive) > discoveryTimeout {
-		self.release(id.Cluster)
+	expired := founderMovedOn || ownAttempt || time.Since(w.lastAlive) > discoveryTimeout
+	if !expired {
+		return
 	}
+	if self.pinned.Load() {
+		self.logLimited(slog.LevelWarn, "waiting for the cluster that has connected to this node; to join another one, restart the node",
+			"cluster", id.Cluster)
+		return
+	}
+	self.release(id.Cluster)
 }

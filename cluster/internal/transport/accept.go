@@ -105,7 +105,7 @@ func (n *Network) serverHandshake(c *conn) (Purpose, Peer, error) {
 
 // reject tries to send the reason for a rejection to the peer, and returns it.
 func reject(c *conn, reason error) error {
-	_ = writeReject(c, reason.Error()) // the connection is closed either way
+	_ = writeReject(c, reason) // the connection is closed either way
 	return reason
 }
 
@@ -123,7 +123,7 @@ func (n *Network) acceptTLS(c *conn) error {
 	if err := tlsConn.HandshakeContext(n.ctx); err != nil {
 		err = explain(err, n.creds)
 		if errors.Is(err, errPlain) { // such a peer cannot read a TLS alert
-			_ = writeReject(c.socket, "this node requires TLS")
+			_ = writeReject(c.socket, errors.New("this node requires TLS"))
 		}
 		return err
 	}
@@ -156,7 +156,7 @@ func drain(socket net.Conn) {
 }
 
 func (n *Network) logRejection(c *conn, err error) {
-	if n.ctx.Err() == nil && !isDisconnect(err) {
+	if n.ctx.Err() == nil && !isDisconnect(err) && !isNotYet(err) {
 		n.warn("rejected a connection", ipOf(c.socket.RemoteAddr()).String(), err)
 	}
 }

@@ -115,7 +115,9 @@ func (n *Network) logDialError(address string, err error) {
 	var rejected *RejectedError
 	switch {
 	case errors.As(err, &rejected):
-		n.warn("peer rejected this node", address, err)
+		if !rejected.NotYet {
+			n.warn("peer rejected this node", address, err)
+		}
 	case errors.Is(err, errFull), errors.Is(err, errUnauthenticated):
 		n.warn("cannot connect to peer", address, err)
 	case errors.As(err, &netErr), isDisconnect(err):

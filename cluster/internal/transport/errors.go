@@ -18,6 +18,18 @@ var (
 	errTimeout = errors.New("handshake timed out")
 )
 
+// NotYet marks an error of Handler.Admit as a normal part of a node's start. Neither side then warns of the rejection.
+func NotYet(err error) error { return notYetError{err} }
+
+type notYetError struct{ error }
+
+func (e notYetError) Unwrap() error { return e.error }
+
+func isNotYet(err error) bool {
+	_, ok := errors.AsType[notYetError](err)
+	return ok
+}
+
 // explain rewords a handshake error so that an operator can act on it.
 func explain(err error, creds credentials) error {
 	var record tls.RecordHeaderError

@@ -116,14 +116,17 @@ func readPeer(r io.Reader) (Peer, error) {
 }
 
 // RejectedError is an error that the peer returned for a connection or a call.
-type RejectedError struct{ Reason string }
+type RejectedError struct {
+	Reason string
+	NotYet bool `json:",omitempty"` // see the function NotYet
+}
 
 func (r *RejectedError) Error() string { return "rejected by peer: " + r.Reason }
 
 func writeAccept(w io.Writer, peer Peer) error { return writeJSON(w, []byte{replyAccept}, peer) }
 
-func writeReject(w io.Writer, reason string) error {
-	return writeJSON(w, []byte{replyReject}, RejectedError{truncate(reason, maxReason)})
+func writeReject(w io.Writer, reason error) error {
+	return writeJSON(w, []byte{replyReject}, RejectedError{Reason: truncate(reason.Error(), maxReason), NotYet: isNotYet(reason)})
 }
 
 // truncate cuts text to at most limit bytes of valid UTF-8.

@@ -56,7 +56,7 @@ func TestEveryReasonFits(t *testing.T) {
 	for _, text := range []string{"x", "\x00", "<", "ü", "\xff", "\u2028"} {
 		var sent bytes.Buffer
 		reason := strings.Repeat(text, 70000)
-		if err := writeReject(&sent, reason); err != nil {
+		if err := writeReject(&sent, errors.New(reason)); err != nil {
 			t.Errorf("%q: %v", text, err)
 		}
 		_, err := readHelloReply(&sent)
@@ -72,7 +72,7 @@ func FuzzWhatPeersSend(f *testing.F) {
 	for _, write := range []func(*bytes.Buffer) error{
 		func(b *bytes.Buffer) error { return writeHello(b, Forward, Peer{"c", "n", "a:1"}) },
 		func(b *bytes.Buffer) error { return writeAccept(b, Peer{"c", "n", "a:1"}) },
-		func(b *bytes.Buffer) error { return writeReject(b, "no") },
+		func(b *bytes.Buffer) error { return writeReject(b, errors.New("no")) },
 		func(b *bytes.Buffer) error {
 			return writeMessage(b, message{Error: "no", Body: json.RawMessage(`{"a":[1]}`)})
 		},

@@ -72,6 +72,9 @@ func (n *node) newHandler(name string) Handler {
 			if peer.Node == "stranger" {
 				return errUnknownNode
 			}
+			if peer.Node == "early" {
+				return NotYet(errors.New("starting"))
+			}
 			return nil
 		},
 		Handle: map[Purpose]func(net.Conn, Peer){

@@ -273,3 +273,17 @@ func TestClosingWhileManyConnectLeavesNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestRejectionDuringStartupIsNotLogged(t *testing.T) {
+	a, b := start(t, "early", Config{}), start(t, "b", Config{})
+
+	_, _, err := a.Dial(t.Context(), b.Address(), Forward)
+
+	if rejected, ok := errors.AsType[*RejectedError](err); !ok || rejected.Reason != "starting" {
+		t.Fatalf("got %v, want a rejection", err)
+	}
+	awaitNoConns(t, b)
+	if log := a.log.String() + b.log.String(); log != "" {
+		t.Errorf("got the log %q, want none", log)
+	}
+}

@@ -36,7 +36,7 @@ func (n *Network) Call(ctx context.Context, address string, request, response an
 	case err != nil:
 		return peer, fmt.Errorf("call %s: %w", address, err)
 	case m.Error != "":
-		return peer, &RejectedError{m.Error}
+		return peer, &RejectedError{Reason: m.Error}
 	}
 	if err := json.Unmarshal(m.Body, response); err != nil {
 		return peer, fmt.Errorf("call %s: decode response: %w", address, err)
