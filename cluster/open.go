@@ -16,6 +16,9 @@ import (
 	"github.com/semserver/semserver/internal/version"
 )
 
+// ErrRemoved is the reason why a node that was removed from its cluster stops, and why Open rejects its directory.
+var ErrRemoved = storage.ErrRemoved
+
 // Open starts a node on its data directory. The node accepts requests at once, and holds them until the cluster
 // has a leader. The caller must call Close.
 func Open(cfg Config) (*Node, error) {

@@ -55,7 +55,7 @@ type app struct {
 	started atomic.Bool
 
 	wg     sync.WaitGroup     // counts all goroutines of the app
-	cancel context.CancelFunc // stops the certificate watcher and the monitor
+	cancel context.CancelFunc // stops the watchers and the monitor
 	failed chan error         // holds the first fatal error
 }
 
@@ -94,6 +94,7 @@ func (a *app) open() error {
 	a.buffers = budget.New(int(min(*a.cfg.maxBufferBytes, math.MaxInt)), a.cfg.log, registry)
 	a.monitor = monitor.New(a.cfg.monitor, registry, a.ready, a.cfg.log)
 	a.wg.Go(func() { a.monitor.WriteEvents(ctx) })
+	a.wg.Go(func() { a.cfg.watchReadiness(ctx, a.ready) })
 	if cert := a.cfg.cert; cert != nil {
 		registry.MustRegister(expiryGauge(cert))
 		a.wg.Go(func() { cert.Watch(ctx) })

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/internal/version"
 )
 
@@ -20,6 +22,7 @@ const (
 	exitOK      = 0
 	exitFailure = 1 // for example, a port is in use
 	exitUsage   = 2 // invalid configuration
+	exitRemoved = 3 // the node was removed from its cluster, so a restart is of no use
 )
 
 func main() {
@@ -75,6 +78,11 @@ func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int 
 
 // logExit writes the last log line and returns the exit status.
 func logExit(log *slog.Logger, err error) int {
+	// An operator has asked for a removal, so it is no error. A supervisor may well restart the node until it is shut down.
+	if errors.Is(err, cluster.ErrRemoved) {
+		log.Warn("stopped", "reason", oneLine(err))
+		return exitRemoved
+	}
 	if err != nil {
 		log.Error("fatal error", "error", oneLine(err))
 		return exitFailure

@@ -81,7 +81,7 @@ func TestRemovedNodeCannotRestart(t *testing.T) {
 	c.Want(0, "SEM.NODE", "REMOVE", dead.ID)
 
 	dead.Launch()
-	dead.AwaitFailure("this node was removed from the cluster")
+	dead.AwaitRemoval()
 	c.Want("OK", "SEM.CREATE", "pool", 1)
 
 	dead.Wipe()
@@ -112,7 +112,7 @@ func TestRemovedNodeShutsDownGracefully(t *testing.T) {
 			first.WantError("UNCERTAIN") // the node may have missed a grant just before its removal
 			first = remaining[1].Dial()
 			first.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000)
-			removed.AwaitFailure("this node was removed from the cluster")
+			removed.AwaitRemoval()
 			cluster.AwaitMembers(2)
 			admin.AwaitQueue("pool", "first", "second")
 			admin.AwaitReconnects("pool")

@@ -151,7 +151,7 @@ func (c *loadClient) do(command ...any) (reply any, uncertain bool, err error) {
 	for {
 		c.next++
 		reply, err = c.conns[c.next%len(c.conns)].Do(command...)
-		served := err == nil && !unavailable(reply)
+		served := err == nil && !unavailable(reply) && !resptest.IsError(reply, "SHUTDOWN")
 		giveUp := !c.retry || c.t.Failed() || time.Now().After(deadline)
 		if served || giveUp {
 			return reply, uncertain, err

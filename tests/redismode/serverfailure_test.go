@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestGrantOutlivesItsServer(t *testing.T) {
@@ -37,6 +38,23 @@ func TestLoadSurvivesKilledAndPausedServers(t *testing.T) {
 	l.stop()
 	awaitPermits(t, r, l.capacity, 0)
 	awaitQueue(t, r)
+}
+
+func TestRollingRestartLogsNoError(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	var servers []*server
+	for range 3 {
+		servers = append(servers, &server{Node: testserver.Config{Redis: r.URL(), Routine: true}.Start(t), t: t})
+	}
+
+	for _, s := range servers {
+		l := startLoad(t, servers, loadConfig{capacity: 3, clients: 12, retry: true}) // its clients do not reconnect
+		l.awaitGrants(100)
+		s.Restart()
+		l.awaitGrants(100)
+		l.stop()
+	}
 }
 
 // No other server has a waiter, so only the reconciler can notice.

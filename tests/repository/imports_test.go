@@ -44,7 +44,7 @@ var allowedImports = map[string][]string{
 	"internal/httpapi/console":     {},
 	"client":                       {"/internal/backupfile", "/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"cmd/semserver": {
-		"/internal/budget", "/internal/flagonce", "/internal/httpapi", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/redisbackend", "/semaphore", "/server",
+		"/internal/budget", "/internal/flagonce", "/internal/httpapi", "/internal/loglimit", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/redisbackend", "/semaphore", "/server",
 		"github.com/spf13/pflag", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 		"github.com/KimMachineGun/automemlimit", "github.com/dustin/go-humanize",
 	},

@@ -185,12 +185,23 @@ func (n *Node) AwaitExit() {
 // AwaitFailure waits until the node exits with status 1. It must have logged the messages.
 func (n *Node) AwaitFailure(messages ...string) {
 	n.t.Helper()
+	n.awaitStatus(1, messages...)
+}
+
+// AwaitRemoval waits until the node exits because it was removed from its cluster.
+func (n *Node) AwaitRemoval() {
+	n.t.Helper()
+	n.awaitStatus(3, "this node was removed from the cluster")
+}
+
+func (n *Node) awaitStatus(status int, messages ...string) {
+	n.t.Helper()
 	err := n.current().AwaitExit()
 	n.state = down
 
 	exit, ok := errors.AsType[*exec.ExitError](err)
-	if !ok || exit.ExitCode() != 1 {
-		n.t.Fatalf("node %v: got %v, want exit status 1", n, err)
+	if !ok || exit.ExitCode() != status {
+		n.t.Fatalf("node %v: got %v, want exit status %d", n, err, status)
 	}
 	for _, message := range messages {
 		if !strings.Contains(n.Log(), message) {

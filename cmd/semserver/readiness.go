@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/semserver/semserver/internal/loglimit"
+)
+
+// How long the server may be not ready before that is an error.
+const (
+	// An election or a failover of Redis takes seconds.
+	outagePatience = time.Minute
+	// At the start, other nodes may still wait for a machine, a volume or an image.
+	startPatience = 5 * time.Minute
+)
+
+const readinessInterval = time.Second
+
+// watchReadiness logs an error if the server stays unable to execute requests, until ctx ends. The backends therefore
+// need only warn of the causes, such as a missing quorum or an unreachable Redis, which mostly pass.
+func (c *config) watchReadiness(ctx context.Context, ready func() error) {
+	message := "the server stays not ready; check that a majority of the nodes runs, can reach each other and can write to disk"
+	if c.redisMode() {
+		message = "the server stays not ready; check that Redis runs, can be reached and accepts writes"
+	}
+
+	var problem loglimit.Problem
+	patience := startPatience
+	for {
+		if err := ready(); err != nil {
+			problem.Persists(c.log, patience, message, "error", err)
+		} else {
+			problem.End(c.log)
+			patience = outagePatience
+		}
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(readinessInterval):
+		}
+	}
+}
