@@ -6,7 +6,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=devel
+# Without VERSION, the programs report the upcoming release, such as v0.1.0-dev.
+ARG VERSION
 ARG TARGETARCH
 RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -ldflags "-s -w -X github.com/semserver/semserver/internal/version.release=${VERSION}" -o /out/ ./cmd/semserver ./cmd/semctl \
  && mkdir -p /data

@@ -58,6 +58,11 @@ test-release: release-snapshot ## Check a release, and install its deb in a sand
 	cd dist && sha256sum --check --quiet checksums.txt
 	tests/deploy/deb.sh dist/*_$$(dpkg --print-architecture).deb
 
+.PHONY: test-image
+test-image: ## Build the container image without a daemon or a registry, and run it (Linux)
+	@tools/install buildah ip openssl
+	tests/deploy/image.sh
+
 .PHONY: generate
 generate: ## Regenerate the codecs of the state machine from fsm/schema.go
 	$(GO) generate ./fsm
@@ -122,6 +127,7 @@ nightly: ## Run the long fault, fuzz and release suites (about an hour)
 	$(MAKE) test-sdk MODES=frozen,cutoff,killed
 	$(MAKE) fuzz
 	$(MAKE) test-release
+	$(MAKE) test-image
 
 .PHONY: clients
 clients: test-clients test-sdk ## Test Redis clients and our libraries against one node, a cluster and Redis mode
