@@ -69,7 +69,7 @@ type Client struct {
 	// Invariant: no call of Acquire joins acquisitions after ctx is canceled, so Close cannot miss one. Both
 	// steps happen under mu.
 	mu           sync.Mutex
-	acquisitions sync.WaitGroup // calls of Acquire, and their cleanup
+	acquisitions sync.WaitGroup // calls of Acquire, their cleanup, and releases of ReleaseAsync
 
 	// renewers counts the goroutines that renew permits.
 	// Invariant: only a call that is counted in acquisitions starts one. Close therefore waits for acquisitions
@@ -109,7 +109,25 @@ func (c *Client) Addrs() []string {
 	return addrs
 }
 
-// Close ends pending requests and disconnects. Waiting requests get up to a second to leave the queue.
+// Ready returns nil if the client is connected to a server that passes its health checks. Otherwise it waits for such
+// a connection, until ctx ends or an outage begins. It sends nothing on an existing connection, so a readiness probe
+// can call it as often as it likes.
+func (c *Client) Ready(ctx context.Context) error {
+	_, err := c.failover.connection(ctx)
+	if err == nil {
+		return nil
+	}
+
+	state, _ := c.failover.current()
+	if ctx.Err() != nil && state.failure != nil {
+		return state.failure // more useful than a bare timeout
+	}
+	return err
+}
+
+// Close ends pending requests and disconnects. Waiting requests get up to a second to leave the queue, and so do the
+// releases of [Permit.ReleaseAsync] to finish.
+//
 // Close does not release permits, because their work may still be running. They are lost with the reason
 // ErrClosed, and their leases expire. Close is idempotent and always returns nil.
 func (c *Client) Close() error {

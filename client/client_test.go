@@ -53,3 +53,16 @@ func TestCloseReleasesGrantThatWasOnItsWay(t *testing.T) {
 
 	testutil.Until(t, "the grant is released", func() bool { return strings.Contains(fmt.Sprint(s.Commands()), "SEM.RELEASE") })
 }
+
+func TestReadyFollowsTheConnection(t *testing.T) {
+	f := setup(t)
+	network := f.proxy()
+	c := open(t, Config{Addrs: []string{network.Addr}, RetryTimeout: -1})
+	wantErr(t, c.Ready(t.Context()), nil)
+
+	network.Shut()
+	testutil.Until(t, "the client is not ready", func() bool { return errors.Is(c.Ready(t.Context()), ErrUnavailable) })
+
+	network.Restore()
+	testutil.Until(t, "the client is ready", func() bool { return c.Ready(t.Context()) == nil })
+}

@@ -132,7 +132,7 @@ func (e *NoPermitError) Unwrap() error { return e.Reason }
 
 // Reasons why a permit ended. Use errors.Is on Permit.Err or on the cause of the permit's context.
 var (
-	// ErrReleased means that Release, ReleaseAt or Detach was called.
+	// ErrReleased means that Release, ReleaseAsync, ReleaseAt or Detach was called.
 	ErrReleased = errors.New("permit released")
 	// ErrNotHeld means that another client released or took over the permit, or deleted the semaphore.
 	ErrNotHeld = errors.New("the server reports that it is no longer held")

@@ -15,7 +15,7 @@ type Slots struct {
 
 // Permit is the result of Acquire. It is safe for concurrent use.
 //
-// The caller must end it with Release, ReleaseAt or Detach, even if its context has ended.
+// The caller must end it with Release, ReleaseAsync, ReleaseAt or Detach, even if its context has ended.
 // Only the first of these calls has an effect; later calls return the same result.
 // If a permit is garbage-collected without such a call, the client logs a warning. It keeps
 // renewing the lease, because the work may still be running.
@@ -41,6 +41,9 @@ func (p *Permit) Name() string { return p.state.request.name }
 
 // Holder returns the holder ID.
 func (p *Permit) Holder() string { return p.state.request.holder }
+
+// Group returns the group of the request; see [Group].
+func (p *Permit) Group() string { return p.state.request.group }
 
 // Token returns the fencing token, which increases with every grant. It is 0 if Held is false.
 // The token is valid only while Err returns nil.
@@ -126,6 +129,17 @@ func (p *Permit) Settle(cost int64) { p.state.settle(cost) }
 // FailOpen let the work continue. After any other error, the server releases the permit when its
 // lease expires.
 func (p *Permit) Release() error { return p.end(p.state.release) }
+
+// ReleaseAsync is like Release, but does not wait for the server's reply, and so reports no error. It suits a request
+// handler, whose caller should not wait for the release. [Client.Close] waits up to a second for such releases.
+//
+// The release is sent before any later request of this client, unless the connection is down or congested.
+func (p *Permit) ReleaseAsync() {
+	_ = p.end(func() error {
+		p.state.releaseAsync()
+		return nil
+	})
+}
 
 // ReleaseAt stops renewing and sets the lease to expire at t, so that the permit stays held until then, even if
 // this process exits. If t has passed, ReleaseAt is the same as Release.

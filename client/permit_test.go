@@ -138,3 +138,40 @@ func TestNoTimeRemainsAfterRelease(t *testing.T) {
 	wantErr(t, p.Release(), nil)
 	wantEqual(t, "Remaining", p.Remaining(), 0)
 }
+
+func TestReleaseAsyncComesBeforeTheNextAcquire(t *testing.T) {
+	f := setup(t)
+	for range 200 {
+		acquire(t, f.direct, Wait(0)).ReleaseAsync()
+	}
+	f.await("in_use", 0)
+}
+
+func TestReleaseAsyncDoesNotWaitButCloseDoes(t *testing.T) {
+	f := setup(t)
+	network := f.proxy()
+	c := connect(t, network.Addr)
+	p := acquire(t, c, Persist())
+
+	network.Silence()
+	p.ReleaseAsync()
+	wantEqual(t, "in_use", f.info("in_use"), 1)
+
+	network.Restore()
+	c.Close()
+	f.await("in_use", 0)
+}
+
+func TestReleaseAsyncIsRepeatedAfterATemporaryError(t *testing.T) {
+	t.Parallel()
+	server := scripted(t, granted, down, one)
+	p := acquire(t, connect(t, server.Addr()), Wait(0))
+
+	p.Settle(3)
+	p.ReleaseAsync()
+
+	testutil.Until(t, "the release is repeated", func() bool { return len(server.Commands()) == 3 })
+	want := "SEM.RELEASE s " + p.Holder() + " TOKEN 7 COST 3"
+	wantEqual(t, "first release", server.Commands()[1], want)
+	wantEqual(t, "second release", server.Commands()[2], want)
+}

@@ -260,6 +260,38 @@ func (s *permitState) release() error {
 	}
 }
 
+// releaseAsync finishes Permit.ReleaseAsync.
+func (s *permitState) releaseAsync() {
+	if err := s.client.beginAcquisition(); err != nil {
+		return // the client is closed, so the lease expires
+	}
+
+	// Send the first attempt from the caller's goroutine. Otherwise the caller's next acquire could overtake it, and
+	// find this permit still held.
+	answered := make(chan any, 1)
+	state, _ := s.client.failover.current()
+	sent := state.connected()
+	if sent {
+		args := appendToken([]any{"SEM.RELEASE", s.request.name, s.request.holder}, s.grant.token)
+		args = appendInt(args, "COST", s.realCost)
+		state.conn.send(&call{args: args, class: ordinary, onReply: func(reply any) { answered <- reply }})
+	}
+
+	go func() {
+		defer s.client.acquisitions.Done()
+		if sent {
+			select {
+			case reply := <-answered:
+				if _, failed := reply.(*Error); !failed {
+					return
+				}
+			case <-state.conn.ctx.Done():
+			}
+		}
+		_ = s.release() // if this fails too, the lease expires
+	}()
+}
+
 // releaseAt finishes Permit.ReleaseAt.
 func (s *permitState) releaseAt(ctx context.Context, t time.Time) error {
 	renew := func(length time.Duration) (time.Duration, error) {
