@@ -1,0 +1,21 @@
+// Package semhttp limits HTTP requests across machines: those that a server handles, and those that a client sends.
+//
+//	limiter := &semhttp.Limiter{
+//		Client: c,
+//		Limits: semhttp.Always("reports", client.Capacity(8)),
+//		Wait:   30 * time.Second,
+//	}
+//	http.Handle("/reports", limiter.Handler(reports))         // incoming requests
+//	vendor := &http.Client{Transport: limiter.Transport(nil)} // outgoing requests
+//
+// Both keep the same three promises:
+//
+//   - A request holds its permit to the last byte of the response, so a stream counts for as long as it runs.
+//   - A request that is canceled leaves the queue, or frees its permit. A server cancels a request when its caller
+//     hangs up.
+//   - If the permit is lost, the request is canceled. Its response then ends with an error, and never looks complete.
+//
+// Nobody waits for the release. Close the client after the last request, so that the last releases are sent.
+//
+// To limit a service without changing its code, use "semctl proxy", which is built on this package.
+package semhttp

@@ -1,0 +1,304 @@
+package semhttp
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/testutil"
+)
+
+func TestHandlerHoldsThePermitToTheLastByte(t *testing.T) {
+	f := setup(t)
+	finish := make(chan struct{})
+	server := f.serveLimited(stream(finish))
+
+	resp := send(t, server, plainGet).response()
+	wantNext(t, resp.Body, "first")
+	wantEqual(t, "in_use", f.info("s").Int("in_use"), 1)
+
+	close(finish)
+	wantEqual(t, "rest", readAll(t, resp.Body), "last")
+	f.awaitReleased()
+}
+
+func TestHandlerReleasesBeforeTheCallersNextRequest(t *testing.T) {
+	f := setup(t)
+	f.limiter.Wait = -1
+	conn := send(t, f.serveLimited(ok), "")
+
+	for range 200 {
+		conn.write(plainGet)
+		wantEqual(t, "body", readAll(t, conn.response().Body), "ok")
+	}
+}
+
+func TestHandlerReleasesAfterAPanic(t *testing.T) {
+	f := setup(t)
+	send(t, f.serveLimited(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), plainGet)
+	f.await("s", "releases", 1)
+}
+
+func TestCallerThatHangsUpLeavesTheQueue(t *testing.T) {
+	requests := map[string]string{
+		"no body":         plainGet,
+		"largest body":    post(strings.Repeat("x", maxReadAhead)),
+		"chunked body":    chunkedStart + strings.Repeat(chunk("0123456789"), 3000) + chunkedEnd,
+		"unfinished body": strings.TrimSuffix(post("start and end"), "end"),
+	}
+	for name, request := range requests {
+		t.Run(name, func(t *testing.T) {
+			f := setup(t)
+			f.occupy("s")
+			conn := send(t, f.serveLimited(ok), request)
+			f.await("s", "waiters", 1)
+
+			conn.Close()
+
+			f.await("s", "waiters", 0)
+			testutil.Until(t, "the memory is returned", func() bool { return f.limiter.readAheadBytes.Load() == 0 })
+		})
+	}
+}
+
+func TestCallerThatHangsUpFreesThePermit(t *testing.T) {
+	f := setup(t)
+	conn := send(t, f.serveLimited(stream(nil)), plainGet)
+	wantNext(t, conn.response().Body, "first")
+
+	conn.Close()
+
+	f.awaitReleased()
+}
+
+func TestBodySurvivesTheWait(t *testing.T) {
+	echo := func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		w.Write(body)
+	}
+	for _, size := range []int{1, firstReadAhead, maxReadAhead, maxReadAhead + 1, 2 * maxReadAhead} {
+		var text strings.Builder
+		for i := 0; text.Len() < size; i++ {
+			text.WriteString(strconv.Itoa(i))
+		}
+		body := text.String()[:size]
+
+		for encoding, request := range map[string]string{"length": post(body), "chunked": chunkedStart + chunk(body) + chunkedEnd} {
+			t.Run(fmt.Sprint(encoding, size), func(t *testing.T) {
+				f := setup(t)
+				other := f.occupy("s")
+				conn := send(t, f.serveLimited(echo), request)
+				f.await("s", "waiters", 1)
+				if held := f.limiter.readAheadBytes.Load(); held > maxReadAhead {
+					t.Errorf("the waiting request holds %d bytes", held)
+				}
+
+				wantErr(t, other.Release(), nil)
+
+				wantEqual(t, "the echo matches", readAll(t, conn.response().Body) == body, true)
+			})
+		}
+	}
+}
+
+func TestBodyIsNotReadAheadBeyondTheTotal(t *testing.T) {
+	f := setup(t)
+	f.limiter.readAheadBytes.Store(maxReadAheadTotal - 1)
+	other := f.occupy("s")
+	conn := send(t, f.serveLimited(func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) }), post("body"))
+	f.await("s", "waiters", 1)
+	testutil.Until(t, "nothing is reserved", func() bool { return f.limiter.readAheadBytes.Load() == maxReadAheadTotal-1 })
+
+	wantErr(t, other.Release(), nil)
+
+	wantEqual(t, "body", readAll(t, conn.response().Body), "body")
+}
+
+func TestCallerMayAwaitTheResponseBeforeItSendsTheRest(t *testing.T) {
+	f := setup(t)
+	other := f.occupy("s")
+	server := f.serveLimited(func(w http.ResponseWriter, r *http.Request) {
+		controller := http.NewResponseController(w)
+		controller.EnableFullDuplex()
+		word := make([]byte, 4)
+		for {
+			if _, err := io.ReadFull(r.Body, word); err != nil {
+				return
+			}
+			w.Write(word)
+			controller.Flush()
+		}
+	})
+	conn := send(t, server, chunkedStart+chunk("ping"))
+	f.await("s", "waiters", 1)
+	wantErr(t, other.Release(), nil)
+
+	resp := conn.response()
+	wantNext(t, resp.Body, "ping")
+	conn.write(chunk("pong") + chunkedEnd)
+	wantEqual(t, "rest", readAll(t, resp.Body), "pong")
+}
+
+func TestRejectionReachesACallerThatIsStillSending(t *testing.T) {
+	requests := map[string]string{
+		"large body":      post(strings.Repeat("x", 16<<20)),
+		"unfinished body": chunkedStart + chunk("start"),
+	}
+	for name, request := range requests {
+		t.Run(name, func(t *testing.T) {
+			f := setup(t)
+			f.limiter.Wait = 10 * time.Millisecond
+			f.occupy("s")
+
+			resp := send(t, f.serveLimited(ok), request).response()
+
+			wantRejection(t, resp, http.StatusTooManyRequests, "NOPERMIT")
+		})
+	}
+}
+
+func TestRetryAfterIsTheRestOfThePause(t *testing.T) {
+	wantPause := func(t *testing.T, resp *http.Response) {
+		t.Helper()
+		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
+		if seconds < 3500 || seconds > 3600 {
+			t.Errorf("Retry-After = %q, want about 3600", resp.Header.Get("Retry-After"))
+		}
+	}
+
+	t.Run("timeout", func(t *testing.T) {
+		f := setup(t)
+		f.limiter.Wait = 10 * time.Millisecond
+		_, err := f.client.Pause(t.Context(), "s", time.Hour)
+		wantErr(t, err, nil)
+
+		resp := send(t, f.serveLimited(ok), plainGet).response()
+
+		wantRejection(t, resp, http.StatusTooManyRequests, "NOPERMIT")
+		wantPause(t, resp)
+	})
+
+	t.Run("full queue", func(t *testing.T) {
+		f := setup(t, client.MaxWaiters(1))
+		_, err := f.client.Pause(t.Context(), "s", time.Hour)
+		wantErr(t, err, nil)
+		server := f.serveLimited(ok)
+		send(t, server, plainGet)
+		f.await("s", "waiters", 1)
+
+		resp := send(t, server, plainGet).response()
+
+		wantRejection(t, resp, http.StatusTooManyRequests, "QUEUEFULL")
+		wantPause(t, resp)
+	})
+}
+
+func TestRejections(t *testing.T) {
+	tests := map[string]struct {
+		prepare    func(f *fixture)
+		status     int
+		code       string
+		retryAfter string
+	}{
+		"all permits are held": {func(f *fixture) { f.occupy("s") }, 429, "NOPERMIT", "1"},
+		"too many permits":     {func(f *fixture) { f.limiter.Limits = Always("s", client.Permits(2)) }, 400, "TOOMANY", ""},
+		"no semaphore":         {func(f *fixture) { f.limiter.Limits = Always("missing") }, 500, "INTERNAL", ""},
+		"outage":               {func(f *fixture) { f.limiter.Client = connect(f.T, "127.0.0.1:1") }, 503, "UNAVAILABLE", "1"},
+		"bad request": {func(f *fixture) {
+			f.limiter.Limits = func(*http.Request) ([]Limit, error) { return nil, errors.New("no tenant") }
+		}, 400, "ERR", ""},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			f := setup(t)
+			f.limiter.Wait = -1
+			test.prepare(f)
+
+			resp := send(t, f.serveLimited(ok), plainGet).response()
+
+			wantRejection(t, resp, test.status, test.code)
+			wantEqual(t, "Retry-After", resp.Header.Get("Retry-After"), test.retryAfter)
+		})
+	}
+}
+
+func TestHandlerFailsOpen(t *testing.T) {
+	f := setup(t, client.FailOpen())
+	f.limiter.Client = connect(t, "127.0.0.1:1")
+	server := f.serveLimited(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, Permits(r.Context())[0].Held()) })
+
+	wantEqual(t, "held", readAll(t, send(t, server, plainGet).response().Body), "false")
+}
+
+func TestRequestWithoutLimitsIsExempt(t *testing.T) {
+	f := setup(t)
+	f.occupy("s")
+	f.limiter.Limits = inOrder(nil)
+
+	wantEqual(t, "body", readAll(t, send(t, f.serveLimited(ok), plainGet).response().Body), "ok")
+}
+
+func TestLossBeforeTheResponseIsA503(t *testing.T) {
+	f := setup(t, shortLease)
+	conn := send(t, f.serveLimited(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }), plainGet)
+	f.await("s", "in_use", 1)
+
+	f.takeAway("s")
+
+	wantRejection(t, conn.response(), http.StatusServiceUnavailable, "NOTHELD")
+}
+
+func TestLossAbortsAStreamAndReleasesTheOtherPermits(t *testing.T) {
+	f := setup(t)
+	f.limiter.Limits = inOrder([]string{"s", "other"}, shortLease)
+	resp := send(t, f.serveLimited(stream(nil)), plainGet).response()
+	wantNext(t, resp.Body, "first")
+
+	f.takeAway("other")
+
+	_, err := io.ReadAll(resp.Body)
+	wantErr(t, err, io.ErrUnexpectedEOF)
+	f.awaitReleased()
+}
+
+func TestLossOfAnEarlierPermitEndsTheWait(t *testing.T) {
+	f := setup(t)
+	f.limiter.Limits = inOrder([]string{"s", "other"}, shortLease)
+	f.occupy("other")
+	conn := send(t, f.serveLimited(ok), plainGet)
+	f.await("other", "waiters", 1)
+
+	f.takeAway("s")
+
+	wantRejection(t, conn.response(), http.StatusServiceUnavailable, "NOTHELD")
+	f.await("other", "waiters", 0)
+}
+
+func TestTimeoutAtALaterLimitRefundsTheEarlierOne(t *testing.T) {
+	f := setup(t)
+	settings := client.Settings{Budget: &client.Rate{Amount: 1000, Period: 24 * time.Hour, Burst: 1000}}
+	wantErr(t, f.client.Create(t.Context(), "budget", 1, client.CreateOptions{Settings: settings}), nil)
+	f.limiter.Limits = inOrder([]string{"budget", "other"}, client.Cost(500))
+	f.limiter.Wait = 10 * time.Millisecond
+	f.occupy("other")
+
+	wantRejection(t, send(t, f.serveLimited(ok), plainGet).response(), http.StatusTooManyRequests, "NOPERMIT")
+
+	f.await("budget", "releases", 1)
+	wantEqual(t, "budget_available", f.info("budget").Int("budget_available"), 1000)
+}
+
+func TestAllLimitsShareOneDeadline(t *testing.T) {
+	t.Parallel()
+	l := &Limiter{Wait: time.Hour}
+	if left := l.waitLeft(time.Now().Add(-45 * time.Minute)); left > 15*time.Minute || left < 14*time.Minute {
+		t.Errorf("after 45 minutes of an hour, %v are left", left)
+	}
+	wantEqual(t, "time left after the deadline", l.waitLeft(time.Now().Add(-2*time.Hour)), 0)
+}

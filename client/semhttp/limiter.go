@@ -1,0 +1,205 @@
+package semhttp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/semserver/semserver/client"
+)
+
+// Limit is a semaphore from which a request needs a permit.
+type Limit struct {
+	// Name is the name of the semaphore.
+	Name string
+
+	// Options are passed to [client.Client.Acquire]. Limiter.Wait replaces any [client.Wait]. Do not pass
+	// [client.Holder], because requests with the same holder ID would share one permit.
+	Options []client.Option
+}
+
+// Always returns a value for Limiter.Limits that gives every request the same limit.
+func Always(name string, options ...client.Option) func(*http.Request) ([]Limit, error) {
+	limits := []Limit{{Name: name, Options: options}}
+	return func(*http.Request) ([]Limit, error) { return limits, nil }
+}
+
+// Limiter makes HTTP requests wait for permits. Client and Limits are required.
+//
+// A Limiter is safe for concurrent use. Do not change or copy it after its first use.
+type Limiter struct {
+	// Client acquires the permits. The Limiter does not close it.
+	Client *client.Client
+
+	// Limits returns the limits of a request, for example with the [client.Group] of its tenant. It must not read the
+	// request's body. If it returns no limits, the request is exempt. If it returns an error, the request fails with
+	// that error and [client.ErrInvalid]; a Handler sends the text to the caller, with status 400.
+	//
+	// The permits are acquired in the given order, and earlier ones are held while the next is awaited. So put the
+	// narrowest limit first and the one with a rate last, and use the same order everywhere.
+	Limits func(*http.Request) ([]Limit, error)
+
+	// Wait limits the time for which a request waits, in all its queues together. If it is zero, a request waits until
+	// its context ends. If it is negative, a request does not wait.
+	Wait time.Duration
+
+	// MaxPause, if positive, lets an upstream's 429 with a Retry-After pause the request's last limit, for all clients of
+	// that semaphore. It is the longest such pause. See [Limiter.ObserveResponse].
+	MaxPause time.Duration
+
+	// PauseGroup restricts such a pause to the group of the request. Set it if each group has its own API key.
+	PauseGroup bool
+
+	// HoldUntilClose makes a Transport hold the permits until the body of the response is closed, and not only until its
+	// last byte is read. Set it if you settle the cost, and learn it from that body.
+	HoldUntilClose bool
+
+	// ErrorHandler answers a request of a Handler that got no permit, or that lost it before the response began.
+	// The default sends [RejectionFor](err). If that has status 500, it also logs err with the default logger of log/slog.
+	ErrorHandler func(w http.ResponseWriter, r *http.Request, err error)
+
+	// readAheadBytes is the memory that the bodies of waiting requests take.
+	// Invariant: it exceeds maxReadAheadTotal only during a reservation that then fails.
+	readAheadBytes atomic.Int64
+}
+
+// permitsKey is the context key of a request's permits.
+type permitsKey struct{}
+
+// Permits returns the permits of a request, in the order of its limits. It returns nil if the request is exempt.
+// ctx is the context of the request that a Handler or Transport passes on. That request is also the Request of a
+// Transport's response.
+//
+// Use the permits to read the fencing token, or to settle the cost. The Limiter releases them.
+func Permits(ctx context.Context) []*client.Permit {
+	permits, _ := ctx.Value(permitsKey{}).([]*client.Permit)
+	return slices.Clone(permits)
+}
+
+// limitsOf calls l.Limits.
+func (l *Limiter) limitsOf(r *http.Request) ([]Limit, error) {
+	limits, err := l.Limits(r)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", client.ErrInvalid, err)
+	}
+	return limits, nil
+}
+
+// hold is the permits of one request.
+type hold struct {
+	permits []*client.Permit
+	ctx     context.Context // ends with the request, at the release, or with a *client.LostError
+	cancel  context.CancelCauseFunc
+	unwatch []func() bool // one for each permit; ends the watch for its loss
+}
+
+// acquire waits for a permit of each limit. If it fails, it holds none. If ctx has ended by then, the error matches both
+// ctx.Err() and the cause of ctx.
+func (l *Limiter) acquire(ctx context.Context, limits []Limit) (*hold, error) {
+	h := &hold{}
+	h.ctx, h.cancel = context.WithCancelCause(ctx)
+
+	if err := l.acquireAll(h, limits); err != nil {
+		h.refund()
+		if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
+			return nil, fmt.Errorf("%w: %w", ctx.Err(), err)
+		}
+		return nil, err
+	}
+
+	h.ctx = context.WithValue(h.ctx, permitsKey{}, h.permits)
+	return h, nil
+}
+
+// acquireAll adds a permit of each limit to h, and stops at the first error.
+func (l *Limiter) acquireAll(h *hold, limits []Limit) error {
+	start := time.Now()
+	for _, limit := range limits {
+		// Wait under h.ctx, so that the loss of an earlier permit ends the wait.
+		p, err := l.acquireOne(h.ctx, limit, l.waitLeft(start))
+		if err != nil {
+			return fmt.Errorf("acquire %q: %w", limit.Name, err)
+		}
+		h.permits = append(h.permits, p)
+		h.unwatch = append(h.unwatch, context.AfterFunc(p.Context(), func() { h.cancelIfLost(p) }))
+	}
+
+	// The caller can have left just as the grant arrived. A lease can have run out while this process was paused.
+	h.checkLeases()
+	return context.Cause(h.ctx)
+}
+
+// waitLeft returns how long a request that began at start may still wait.
+func (l *Limiter) waitLeft(start time.Time) time.Duration {
+	switch {
+	case l.Wait == 0 || l.Wait == client.Forever:
+		return client.Forever
+	case l.Wait < 0:
+		return 0
+	default:
+		return max(0, l.Wait-time.Since(start))
+	}
+}
+
+// acquireOne waits for the permit of one limit.
+func (l *Limiter) acquireOne(ctx context.Context, limit Limit, wait time.Duration) (*client.Permit, error) {
+	options := slices.Clip(limit.Options) // requests may share the slice, so append must copy it
+	p, err := l.Client.Acquire(ctx, limit.Name, append(options, client.Wait(wait))...)
+	if !errors.Is(err, client.ErrQueueFull) {
+		return p, err
+	}
+
+	// QUEUEFULL does not say when to retry, although the semaphore may be paused for minutes. The reply to a request that
+	// does not wait says so. Such a request overtakes nobody, so if it gets a permit, that is fair.
+	full, _ := errors.AsType[*client.NoPermitError](err)
+	p, err = l.Client.Acquire(ctx, limit.Name, append(options, client.Wait(0))...)
+	if refusal, ok := errors.AsType[*client.NoPermitError](err); ok {
+		full.RetryAfter = refusal.RetryAfter
+		return nil, full
+	}
+	return p, err
+}
+
+// cancelIfLost cancels the request if the loss of p has ended p's context. With [client.FailOpen], a loss during an
+// outage does not end it.
+func (h *hold) cancelIfLost(p *client.Permit) {
+	if lost := lossOf(p.Context()); lost != nil {
+		h.cancel(lost)
+	}
+}
+
+// checkLeases cancels the request at once if a permit is lost. The watch does that too, but on another goroutine.
+func (h *hold) checkLeases() {
+	for _, p := range h.permits {
+		h.cancelIfLost(p)
+	}
+}
+
+// lossOf returns the *client.LostError that has ended ctx, or nil.
+func lossOf(ctx context.Context) error {
+	if lost, ok := errors.AsType[*client.LostError](context.Cause(ctx)); ok {
+		return lost
+	}
+	return nil
+}
+
+// release releases the permits without waiting for the server. It is idempotent and safe for concurrent use.
+func (h *hold) release() {
+	for i, p := range slices.Backward(h.permits) {
+		h.unwatch[i]()
+		p.ReleaseAsync()
+	}
+	h.cancel(client.ErrReleased)
+}
+
+// refund releases the permits of a request that never started, and so has cost nothing.
+func (h *hold) refund() {
+	for _, p := range h.permits {
+		p.Settle(0)
+	}
+	h.release()
+}

@@ -1,0 +1,90 @@
+package semhttp
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/semserver/semserver/client"
+)
+
+// Rejection is the response to a request that got no permit. Its body is JSON, in the form that semserver's HTTP API
+// and most other APIs use:
+//
+//	{"error": {"code": "NOPERMIT", "message": "no permit became available in time"}}
+type Rejection struct {
+	Status  int    // the HTTP status
+	Code    string // names the cause, for programs
+	Message string // describes the cause, for people
+
+	// RetryAfter is sent with the statuses 429 and 503, rounded up to seconds. If it is 0, the header says 1.
+	RetryAfter time.Duration
+}
+
+// RejectionFor returns the response for an error of a Limiter:
+//
+//	429 NOPERMIT     the request has waited for Limiter.Wait, or an operator has canceled it
+//	429 QUEUEFULL    the queue is full
+//	400 ERR          Limiter.Limits has failed, or has returned an invalid option
+//	400 TOOMANY      the request can never be granted, because it exceeds a capacity, group limit or budget
+//	503 UNAVAILABLE  no semserver is available
+//	503 OOM          semserver has reached its memory quota
+//	503 NOTHELD      the permit was lost
+//	503 CANCELED     the request's context has ended, usually because the caller has hung up
+//	500 INTERNAL     anything else, such as a wrong password or a semaphore that does not exist
+//
+// The RetryAfter of a 429 is the time for which a pause, a rate or a budget still allows no grant. It is 0 if all permits
+// are held, because nobody knows when one will be released.
+//
+// The caller may be a stranger, so only the message of ERR contains the text of err.
+func RejectionFor(err error) Rejection {
+	if noPermit, ok := errors.AsType[*client.NoPermitError](err); ok {
+		if errors.Is(noPermit, client.ErrQueueFull) {
+			return Rejection{http.StatusTooManyRequests, "QUEUEFULL", "too many requests are waiting", noPermit.RetryAfter}
+		}
+		return Rejection{http.StatusTooManyRequests, "NOPERMIT", "no permit became available in time", noPermit.RetryAfter}
+	}
+
+	// A loss comes first, because it can wrap the error of the last renewal.
+	if _, ok := errors.AsType[*client.LostError](err); ok {
+		return Rejection{Status: http.StatusServiceUnavailable, Code: "NOTHELD", Message: "the request has lost its permit"}
+	}
+
+	switch {
+	case errors.Is(err, client.ErrInvalid):
+		return Rejection{Status: http.StatusBadRequest, Code: "ERR", Message: err.Error()}
+	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrClosed):
+		return Rejection{Status: http.StatusServiceUnavailable, Code: "UNAVAILABLE", Message: "the limiter is unavailable"}
+	case errors.Is(err, client.ErrTooMany):
+		return Rejection{Status: http.StatusBadRequest, Code: "TOOMANY", Message: client.ErrTooMany.Message}
+	case errors.Is(err, client.ErrOutOfMemory):
+		return Rejection{Status: http.StatusServiceUnavailable, Code: "OOM", Message: "the limiter is out of memory"}
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return Rejection{Status: http.StatusServiceUnavailable, Code: "CANCELED", Message: "the request was canceled"}
+	default:
+		return Rejection{Status: http.StatusInternalServerError, Code: "INTERNAL", Message: "the limiter has failed; see its log"}
+	}
+}
+
+// ServeHTTP sends the rejection.
+func (r Rejection) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	details := map[string]string{"code": r.Code, "message": r.Message}
+	body, _ := json.Marshal(map[string]any{"error": details}) // strings cannot fail
+	body = append(body, '\n')
+
+	header := w.Header()
+	header.Del("Content-Encoding") // a handler may have set it for the response that it did not send
+	header.Set("Content-Type", "application/json")
+	header.Set("Content-Length", strconv.Itoa(len(body)))
+	header.Set("Cache-Control", "no-store")
+	if r.Status == http.StatusTooManyRequests || r.Status == http.StatusServiceUnavailable {
+		seconds := (r.RetryAfter + time.Second - 1) / time.Second
+		header.Set("Retry-After", strconv.FormatInt(max(1, int64(seconds)), 10))
+	}
+
+	w.WriteHeader(r.Status)
+	_, _ = w.Write(body) // fails only if the caller is gone
+}
