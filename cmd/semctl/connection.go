@@ -159,14 +159,11 @@ func (c *connectionFlags) setPassword(cfg *client.Config) error {
 func (c *connectionFlags) tlsConfig() (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.tlsCA != "" {
-		pem, err := os.ReadFile(c.tlsCA)
+		pool, err := readCertPool("--tls-ca", c.tlsCA)
 		if err != nil {
-			return nil, fmt.Errorf("--tls-ca: %w", err)
+			return nil, err
 		}
-		cfg.RootCAs = x509.NewCertPool()
-		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("--tls-ca: %s contains no PEM certificate", c.tlsCA)
-		}
+		cfg.RootCAs = pool
 	}
 
 	if c.tlsCert == "" {
@@ -186,4 +183,17 @@ func (c *connectionFlags) tlsConfig() (*tls.Config, error) {
 		return &current, nil
 	}
 	return cfg, nil
+}
+
+// readCertPool reads the CA certificates in the file that a flag names.
+func readCertPool(flag, path string) (*x509.CertPool, error) {
+	pem, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", flag, err)
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("%s: %s contains no PEM certificate", flag, path)
+	}
+	return pool, nil
 }

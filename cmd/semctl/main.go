@@ -57,6 +57,7 @@ like SEMCTL_TLS_CA for --tls-ca. Durations need a unit: 300ms, 5s, 1h30m.`,
 
 	addGroup(root, "Permits",
 		newRunCommand(a),
+		newProxyCommand(a),
 		newAcquireCommand(a),
 		newReleaseCommand(a),
 		newRenewCommand(a),

@@ -1,0 +1,135 @@
+package proxy
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/run"
+	"github.com/semserver/semserver/semaphore"
+)
+
+const (
+	// hashDigits is the length of a hashed group. With 64 bits, a caller cannot find a value that has another tenant's group.
+	hashDigits = 16
+
+	// maxMethod limits how much of a request's method goes into its label.
+	maxMethod = 16
+)
+
+// Headers names the request headers that describe a request. An empty name means that there is no such header.
+type Headers struct {
+	Group     string
+	HashGroup bool // the group is the start of the value's SHA-256 hash, because the value is a secret
+	Priority  string
+	Cost      string
+}
+
+// options returns the options that the headers of r ask for. The errors are meant for the caller. They never repeat a value.
+func (h Headers) options(r *http.Request) ([]client.Option, error) {
+	headers := []struct {
+		name  string
+		parse func(string) (client.Option, error)
+	}{
+		{h.Group, h.parseGroup},
+		{h.Priority, parsePriority},
+		{h.Cost, parseCost},
+	}
+
+	var options []client.Option
+	for _, header := range headers {
+		values := valuesOf(r, header.name)
+		// If a gateway adds its value to that of the caller, taking either one would be a guess.
+		if len(values) > 1 {
+			return nil, fmt.Errorf("header %s is given twice", header.name)
+		}
+		if len(values) == 0 || values[0] == "" {
+			continue
+		}
+
+		option, err := header.parse(values[0])
+		if err != nil {
+			return nil, fmt.Errorf("header %s %w", header.name, err)
+		}
+		options = append(options, option)
+	}
+	return options, nil
+}
+
+// valuesOf returns the values of a header, even of Host, which net/http moves out of r.Header.
+func valuesOf(r *http.Request, name string) []string {
+	if strings.EqualFold(name, "Host") {
+		return []string{r.Host}
+	}
+	return r.Header.Values(name)
+}
+
+func (h Headers) parseGroup(value string) (client.Option, error) {
+	if h.HashGroup {
+		sum := sha256.Sum256([]byte(value))
+		return client.Group(hex.EncodeToString(sum[:])[:hashDigits]), nil
+	}
+	if len(value) > semaphore.MaxName {
+		return nil, fmt.Errorf("must be at most %d bytes", semaphore.MaxName)
+	}
+	return client.Group(value), nil
+}
+
+func parsePriority(value string) (client.Option, error) {
+	priority, err := time.ParseDuration(value)
+	if err != nil || priority < 0 || priority > semaphore.MaxPriority {
+		return nil, fmt.Errorf("must be a duration from 0s to %.0fh, such as 30s", semaphore.MaxPriority.Hours())
+	}
+	return client.Priority(priority), nil
+}
+
+func parseCost(value string) (client.Option, error) {
+	cost, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || cost < 1 || cost > semaphore.MaxAmount {
+		return nil, fmt.Errorf("must be an integer from 1 to %d", int64(semaphore.MaxAmount))
+	}
+	return client.Cost(cost), nil
+}
+
+// labelOf describes a request in lists of holders and waiters. It leaves out the path, which can contain secrets.
+func labelOf(r *http.Request) string {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr) // a TCP address always has a port
+	return fmt.Sprintf("%.*s from %s", maxMethod, r.Method, host)
+}
+
+// removePermitHeaders removes every header that an upstream could take for one of setPermitHeaders. That includes Sem_Token,
+// because CGI and WSGI servers treat an underscore like a dash.
+func removePermitHeaders(header http.Header) {
+	for name := range header {
+		lower := strings.ToLower(name)
+		if strings.HasPrefix(lower, "sem-") || strings.HasPrefix(lower, "sem_") {
+			delete(header, name)
+		}
+	}
+}
+
+// setPermitHeaders tells the upstream the token and the slots of each permit. The headers follow the variables of
+// "semctl run": Sem-Token-2 belongs to the second permit, and Sem-Token to the first.
+func setPermitHeaders(header http.Header, permits []*client.Permit) {
+	set := func(suffix string, p *client.Permit) {
+		if !p.Held() {
+			return // the request has failed open
+		}
+		header.Set("Sem-Token"+suffix, strconv.FormatInt(p.Token(), 10))
+		header.Set("Sem-Slot"+suffix, strconv.FormatInt(p.Slot(), 10))
+		header.Set("Sem-Slots"+suffix, run.FormatSlots(p))
+	}
+
+	for i, p := range permits {
+		if i == 0 {
+			set("", p)
+		}
+		set("-"+strconv.Itoa(i+1), p)
+	}
+}

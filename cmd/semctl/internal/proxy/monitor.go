@@ -1,0 +1,120 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+)
+
+// readyTimeout is how long /readyz waits for a connection to semserver. It is below the default timeout of a Kubernetes probe.
+const readyTimeout = 800 * time.Millisecond
+
+// results are the values of the label "result". Apart from the first three, they are the codes of the rejections.
+var results = []string{
+	"granted", "failed_open", "exempt",
+	"nopermit", "queuefull", "err", "toomany", "unavailable", "oom", "notheld", "canceled", "shutdown", "internal",
+}
+
+// metrics describe this replica. Those of the semaphores come from semserver.
+type metrics struct {
+	registry *prometheus.Registry
+
+	requests       *prometheus.CounterVec
+	waiting        prometheus.Gauge
+	waitSeconds    prometheus.Histogram
+	active         prometheus.Gauge
+	lost           prometheus.Counter
+	responses      *prometheus.CounterVec
+	upstreamErrors prometheus.Counter
+	pauses         prometheus.Counter
+}
+
+func newMetrics() *metrics {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	factory := promauto.With(prometheus.WrapRegistererWithPrefix("semctl_proxy_", registry))
+
+	m := &metrics{
+		registry: registry,
+		requests: factory.NewCounterVec(prometheus.CounterOpts{
+			Name: "requests_total",
+			Help: "Requests, by how their wait for a permit ended.",
+		}, []string{"result"}),
+		waiting: factory.NewGauge(prometheus.GaugeOpts{
+			Name: "waiting_requests",
+			Help: "Requests that wait for a permit.",
+		}),
+		waitSeconds: factory.NewHistogram(prometheus.HistogramOpts{
+			Name:    "wait_seconds",
+			Help:    "Time until a request got its permits or was rejected.",
+			Buckets: []float64{0.001, 0.005, 0.025, 0.1, 0.5, 1, 2.5, 5, 10, 30, 60, 300},
+		}),
+		active: factory.NewGauge(prometheus.GaugeOpts{
+			Name: "active_requests",
+			Help: "Requests that are being forwarded, other than exempt ones.",
+		}),
+		lost: factory.NewCounter(prometheus.CounterOpts{
+			Name: "lost_permits_total",
+			Help: "Forwarded requests that were canceled because they lost a permit.",
+		}),
+		responses: factory.NewCounterVec(prometheus.CounterOpts{
+			Name: "upstream_responses_total",
+			Help: "Responses of the upstream, by HTTP status.",
+		}, []string{"code"}),
+		upstreamErrors: factory.NewCounter(prometheus.CounterOpts{
+			Name: "upstream_errors_total",
+			Help: "Requests to which the upstream sent no response, or only a part of one.",
+		}),
+		pauses: factory.NewCounter(prometheus.CounterOpts{
+			Name: "pauses_total",
+			Help: "Pauses after a 429 from the upstream.",
+		}),
+	}
+
+	// Export each result from the start. Otherwise rate() would miss its first increase.
+	for _, result := range results {
+		m.requests.WithLabelValues(result)
+	}
+	return m
+}
+
+// monitorHandler serves the probes and metrics. They have a port of their own, because every path on the other one belongs
+// to the upstream.
+func (p *Proxy) monitorHandler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(p.metrics.registry, promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprintln(w, "ok") // fails only if the caller is gone
+	})
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if err := p.ready(r.Context()); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = fmt.Fprintln(w, "ok")
+	})
+	return mux
+}
+
+// ready returns nil if the proxy can forward requests. It does not check the upstream, which has its own probes.
+func (p *Proxy) ready(ctx context.Context) error {
+	if p.draining.Load() {
+		return errShutdown
+	}
+	if p.config.FailsOpen {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	if err := p.config.Client.Ready(ctx); err != nil {
+		return fmt.Errorf("no connection to semserver: %w", err)
+	}
+	return nil
+}

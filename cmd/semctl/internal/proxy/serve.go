@@ -1,0 +1,120 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// maxHeaderBytes limits what a waiting request holds besides its body.
+	maxHeaderBytes = 64 << 10
+
+	// callerIdleTimeout is longer than that of common load balancers. The side that sends requests should be the one
+	// that closes an idle connection.
+	callerIdleTimeout = 15 * time.Minute
+
+	// abortTimeout is how long canceled requests get to send their responses and release their permits.
+	abortTimeout = time.Second
+
+	// drainPollInterval is how often a drain checks whether the last request has ended.
+	drainPollInterval = 10 * time.Millisecond
+)
+
+// Serve forwards the requests that arrive at listener. It serves the probes and metrics at monitor, unless that is nil.
+// When ctx ends, Serve drains the requests and returns nil. It closes both listeners.
+func (p *Proxy) Serve(ctx context.Context, listener, monitor net.Listener) error {
+	requests, abort := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer abort(nil)
+
+	server := p.newServer(http.HandlerFunc(p.serveHTTP))
+	server.BaseContext = func(net.Listener) context.Context { return requests }
+	server.DisableGeneralOptionsHandler = true
+	monitorServer := p.newServer(p.monitorHandler())
+
+	var servers sync.WaitGroup
+	failed := make(chan error, 2)
+	servers.Go(func() { failed <- server.Serve(callerListener{listener, p.config.CallerTimeout}) })
+	if monitor != nil {
+		servers.Go(func() { failed <- monitorServer.Serve(callerListener{monitor, p.config.CallerTimeout}) })
+	}
+
+	var err error
+	select {
+	case <-ctx.Done():
+	case cause := <-failed:
+		err = fmt.Errorf("accept connections: %w", cause)
+	}
+
+	// The probes and metrics stay available until the end.
+	p.drain(server, func() { abort(errShutdown) })
+	_ = monitorServer.Close() // the listener's error no longer matters
+	servers.Wait()
+	return err
+}
+
+func (p *Proxy) newServer(handler http.Handler) *http.Server {
+	return &http.Server{
+		Handler:           handler,
+		ReadHeaderTimeout: p.config.CallerTimeout,
+		IdleTimeout:       callerIdleTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ErrorLog:          log.New(serverLog{p}, "", 0),
+	}
+}
+
+// drain stops accepting requests, and lets the accepted ones finish within the drain timeout. It then calls abort to cancel
+// the rest.
+func (p *Proxy) drain(server *http.Server, abort func()) {
+	timeout := p.config.DrainTimeout
+	p.draining.Store(true)
+	p.config.Logger.Info("draining", "requests", p.inFlight.Load(), "timeout", timeout)
+
+	// A request that starts late would be cut off in the middle. A caller can retry a 503, but not half a stream. So waiting
+	// requests get only the first half of the time.
+	timer := time.AfterFunc(timeout/2, p.rejectWaits)
+	defer timer.Stop()
+
+	if !p.awaitIdle(server, timeout) {
+		p.config.Logger.Warn("canceling the requests that outlast --drain-timeout", "requests", p.inFlight.Load())
+		abort()
+		p.awaitIdle(server, abortTimeout)
+	}
+
+	// Closing the connections ends the requests that are blocked on their callers.
+	_ = server.Close() // the listener is already closed
+	p.awaitIdle(server, abortTimeout)
+	p.upstream.Transport.(*http.Transport).CloseIdleConnections()
+	p.config.Logger.Info("stopped")
+}
+
+// awaitIdle shuts the server down, and reports whether all requests have ended within the timeout.
+func (p *Proxy) awaitIdle(server *http.Server, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+
+	// Shutdown does not wait for upgraded connections, so count the handlers too.
+	_ = server.Shutdown(ctx) // after a timeout, the count tells whether any request is left
+	for p.inFlight.Load() > 0 {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(drainPollInterval):
+		}
+	}
+	return true
+}
+
+// serverLog receives the messages of net/http, such as that no file descriptor is left.
+type serverLog struct{ proxy *Proxy }
+
+func (l serverLog) Write(line []byte) (int, error) {
+	l.proxy.warnings.Log(slog.LevelError, "the HTTP server reports an error", "", "error", strings.TrimSpace(string(line)))
+	return len(line), nil
+}

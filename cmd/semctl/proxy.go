@@ -1,0 +1,369 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/client/semhttp"
+	"github.com/semserver/semserver/cmd/semctl/internal/proxy"
+	"github.com/semserver/semserver/cmd/semctl/internal/run"
+)
+
+const proxyHelp = `Forward HTTP requests to an upstream, each while it holds a permit. All
+proxies with the same --sem share one limit and one queue.
+
+A request holds its permit to the last byte of the response, so streams and
+WebSockets count for as long as they run. If the caller hangs up, the request
+leaves the queue or is canceled. The upstream gets the fencing token and the
+slot in the headers Sem-Token and Sem-Slot.
+
+A request that gets no permit within --wait is answered with 429 and
+Retry-After. If no server is available, the answer is 503.
+
+The proxy trusts the headers that you name. If callers can set them, they can
+invent groups, and choose their own priority and cost.
+
+At SIGTERM, the proxy accepts no more requests, and lets the others finish.`
+
+// credentialHeaders are the headers whose values must not become the names of groups, which anyone with read access can list.
+var credentialHeaders = []string{"Api-Key", "Authorization", "Cookie", "Proxy-Authorization", "X-Api-Key", "X-Goog-Api-Key"}
+
+type proxyOptions struct {
+	config        proxy.Config // the fields that flags set directly; proxyConfig adds the others
+	listen        string
+	metricsListen string
+	upstreamCA    string
+
+	limitFlags limitFlags
+	limits     []limit // set by validate
+
+	wait       time.Duration
+	lease      time.Duration
+	maxWaiters int64
+	label      string
+	group      string
+	priority   time.Duration
+	cost       int64
+
+	pauseOn429 string // "off", "semaphore" or "group"
+	maxPause   time.Duration
+
+	onUnavailable    string // "fail" or "forward"
+	unavailableLimit int64
+	unavailableDelay time.Duration
+}
+
+func newProxyCommand(a *app) *cobra.Command {
+	var opts proxyOptions
+	cmd := &cobra.Command{
+		Use:   "proxy --upstream URL --sem NAME [flags]",
+		Short: "Forward HTTP requests while holding a permit for each",
+		Long:  proxyHelp,
+		Example: `  # At most 32 requests at a time, across all proxies, shared fairly by tenants
+  semctl proxy --listen :8080 --upstream http://vllm:8000 \
+    --sem llm --capacity 32 --group-header X-Tenant
+
+  # If the vendor answers 429, all proxies pause
+  semctl proxy --upstream https://api.example.com \
+    --sem vendor --capacity 5 --pause-on-429 semaphore`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return fmt.Errorf("unexpected argument %q", args[0])
+			}
+			return nil
+		},
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := opts.validate(cmd); err != nil {
+				return err
+			}
+			servers, err := a.connection.config()
+			if err != nil {
+				return err
+			}
+			return opts.run(cmd.Context(), servers, newProxyLogger(&a.out))
+		},
+	}
+	opts.defineFlags(a, cmd)
+	return cmd
+}
+
+func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
+	flags := cmd.Flags()
+	config := &opts.config
+
+	define(flags, &config.Upstream, "upstream", "", parseUpstream, "`URL` of the service, with http:// or https:// (required)")
+	flags.StringVar(&opts.upstreamCA, "upstream-ca", "", "CA certificate `file` for the upstream (default: system CAs)")
+	define(flags, &opts.listen, "listen", "127.0.0.1:8080", parseListenAddress,
+		"`address` for callers; PORT means loopback, and :PORT all interfaces")
+	define(flags, &opts.metricsListen, "metrics-listen", "", parseListenAddress, "`address` for /livez, /readyz and /metrics (default: none)")
+	flags.StringArrayVar(&config.Exempt, "exempt", nil, "exact `path` that needs no permit, such as /health; can be repeated")
+
+	opts.limitFlags.define(a, cmd)
+	define(flags, &opts.wait, "wait", "30s", durationAtLeast(0), "maximum `time` in the queue")
+	define(flags, &opts.maxWaiters, "max-waiters", "", intAtLeast(1), "answer 429 at once if the group already has `n` waiters")
+	define(flags, &opts.lease, "lease", "", durationAtLeast(client.MinLease),
+		"`time` until the permits of a crashed proxy expire (default: set by the semaphore or server)")
+	flags.StringVar(&opts.label, "label", "", "`text` to show in lists of holders and waiters (default: method and caller's address)")
+
+	define(flags, &config.Headers.Group, "group-header", "", parseHeaderName, "`header` that names the tenant; groups share the permits fairly")
+	flags.BoolVar(&config.Headers.HashGroup, "group-hash", false, "use the first 16 digits of that header's SHA-256 as the group, for credentials")
+	define(flags, &config.Headers.Priority, "priority-header", "", parseHeaderName, "`header` with a head start in the group's queue, such as 30s")
+	define(flags, &config.Headers.Cost, "cost-header", "", parseHeaderName, "`header` with the tokens to take from the budget")
+	flags.StringVar(&opts.group, "group", "", "group `name` of requests without that header")
+	define(flags, &opts.priority, "priority", "", durationAtLeast(0), "head start of requests without that header, as a `time` of up to 24h")
+	define(flags, &opts.cost, "cost", "", parseAmount, "`tokens` to take for requests without that header (default 1)")
+
+	defineChoice(cmd, &opts.pauseOn429, "pause-on-429",
+		"`scope` to pause if the upstream answers 429 with Retry-After: off, semaphore or group", "off", "semaphore", "group")
+	define(flags, &opts.maxPause, "max-pause", "1m", durationAtLeast(time.Millisecond), "maximum `time` of such a pause")
+
+	defineChoice(cmd, &opts.onUnavailable, "on-unavailable",
+		"`action` if no server is available: fail with 503, or forward without a permit", "fail", "forward")
+	define(flags, &opts.unavailableLimit, "unavailable-limit", "", intAtLeast(1),
+		"forward at most `n` requests at a time without a permit (default: no limit)")
+	define(flags, &opts.unavailableDelay, "unavailable-delay", "", durationAtLeast(0),
+		"maximum random `time` to sleep before forwarding without a permit")
+
+	define(flags, &config.CallerTimeout, "caller-timeout", "1m", durationAtLeast(100*time.Millisecond),
+		"`time` after which a caller that stops sending or reading is disconnected")
+	define(flags, &config.DrainTimeout, "drain-timeout", "25s", durationAtLeast(0),
+		"`time` for requests to finish after SIGTERM; waiting ones get half of it")
+}
+
+func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
+	headers := opts.config.Headers
+	hasGroups := headers.Group != "" || opts.group != ""
+	given := cmd.Flags().Changed
+	switch {
+	case opts.config.Upstream == nil:
+		return errors.New("--upstream is required")
+	case opts.upstreamCA != "" && opts.config.Upstream.Scheme != "https":
+		return errors.New("--upstream-ca requires an https:// upstream")
+	case headers.HashGroup && headers.Group == "":
+		return errors.New("--group-hash requires --group-header")
+	case !headers.HashGroup && slices.Contains(credentialHeaders, headers.Group):
+		return fmt.Errorf("--group-header %s requires --group-hash, or the list of groups would reveal the credentials", headers.Group)
+	case opts.pauseOn429 == "group" && !hasGroups:
+		return errors.New("--pause-on-429 group requires --group-header or --group")
+	case opts.pauseOn429 == "off" && given("max-pause"):
+		return errors.New("--max-pause requires --pause-on-429")
+	case !opts.failsOpen() && given("unavailable-limit"):
+		return errors.New("--unavailable-limit requires --on-unavailable forward")
+	case !opts.failsOpen() && given("unavailable-delay"):
+		return errors.New("--unavailable-delay requires --on-unavailable forward")
+	}
+
+	for _, path := range opts.config.Exempt {
+		if !strings.HasPrefix(path, "/") || strings.ContainsAny(path, "*?") {
+			return fmt.Errorf("--exempt %q must be an exact path, such as /health", path)
+		}
+	}
+
+	opts.limits, err = opts.limitFlags.limits()
+	return err
+}
+
+func (opts *proxyOptions) failsOpen() bool { return opts.onUnavailable == "forward" }
+
+// acquireOptions returns the options for one limit, before the headers of a request add theirs.
+func (opts *proxyOptions) acquireOptions(l limit) []client.Option {
+	options := []client.Option{
+		client.HolderPrefix(holderPrefix()),
+		client.Group(opts.group),
+		client.Priority(opts.priority),
+		client.MaxWaiters(opts.maxWaiters),
+	}
+	if l.capacity != 0 {
+		options = append(options, client.Capacity(l.capacity))
+	}
+	if l.permits != 0 {
+		options = append(options, client.Permits(l.permits))
+	}
+	if opts.lease != 0 {
+		options = append(options, client.Lease(opts.lease))
+	}
+	if opts.label != "" {
+		options = append(options, client.Label(opts.label))
+	}
+	if opts.cost != 0 {
+		options = append(options, client.Cost(opts.cost))
+	}
+	if opts.failsOpen() {
+		options = append(options, client.FailOpen(), client.FailOpenDelay(opts.unavailableDelay))
+	}
+	if opts.unavailableLimit != 0 {
+		options = append(options, client.FailOpenLimit(int(opts.unavailableLimit)))
+	}
+	return options
+}
+
+// proxyConfig completes the configuration of the proxy.
+func (opts *proxyOptions) proxyConfig(c *client.Client, logger *slog.Logger) (proxy.Config, error) {
+	config := opts.config
+	config.Client = c
+	config.Logger = logger
+	config.FailsOpen = opts.failsOpen()
+
+	config.Wait = opts.wait
+	if opts.wait == 0 {
+		config.Wait = -1 // to package semhttp, 0 means no limit
+	}
+	if opts.pauseOn429 != "off" {
+		config.MaxPause = opts.maxPause
+		config.PauseGroup = opts.pauseOn429 == "group"
+	}
+
+	// Acquire checks its options before its context, so this finds the operator's mistakes and sends nothing. Later, they
+	// would look like mistakes of the callers.
+	canceled, cancel := context.WithCancel(context.Background())
+	cancel()
+	for _, l := range opts.limits {
+		options := opts.acquireOptions(l)
+		if _, err := c.Acquire(canceled, l.name, options...); errors.Is(err, client.ErrInvalid) {
+			return config, err
+		}
+		config.Limits = append(config.Limits, semhttp.Limit{Name: l.name, Options: options})
+	}
+
+	if opts.upstreamCA == "" {
+		return config, nil
+	}
+	var err error
+	config.UpstreamCA, err = readCertPool("--upstream-ca", opts.upstreamCA)
+	return config, err
+}
+
+// run serves until a signal arrives.
+func (opts *proxyOptions) run(ctx context.Context, servers client.Config, logger *slog.Logger) error {
+	// A log pipe that is closed must not end the proxy.
+	signal.Ignore(syscall.SIGPIPE)
+	ctx, stop := signalContext(ctx)
+	defer stop()
+
+	servers.Name = "semctl-proxy"
+	servers.Logger = logger
+	servers.OnOutage = func(err error) { logger.Warn("no server is available; retrying", "error", err) }
+	c, err := client.New(servers)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // waits for the last releases
+
+	config, err := opts.proxyConfig(c, logger)
+	if err != nil {
+		return err
+	}
+	listener, monitor, err := opts.openListeners(ctx, logger)
+	if err != nil {
+		return withStatus(err)
+	}
+
+	// The proxy serves even without a server, so the check runs in the background.
+	ctx, cancel := context.WithCancel(ctx)
+	var check sync.WaitGroup
+	check.Go(func() { opts.checkServer(ctx, c, logger) })
+	err = proxy.New(config).Serve(ctx, listener, monitor)
+	cancel()
+	check.Wait()
+	return withStatus(err)
+}
+
+// openListeners returns the listeners for callers and for metrics, and logs their addresses. The second is nil unless it is
+// configured.
+func (opts *proxyOptions) openListeners(ctx context.Context, logger *slog.Logger) (listener, monitor net.Listener, err error) {
+	var config net.ListenConfig
+	listener, err = config.Listen(ctx, "tcp", opts.listen)
+	if err != nil {
+		return nil, nil, fmt.Errorf("--listen: %w", err)
+	}
+	details := []any{"listen", listener.Addr().String(), "upstream", opts.config.Upstream.String()}
+
+	if opts.metricsListen != "" {
+		monitor, err = config.Listen(ctx, "tcp", opts.metricsListen)
+		if err != nil {
+			_ = listener.Close() // nobody has connected yet
+			return nil, nil, fmt.Errorf("--metrics-listen: %w", err)
+		}
+		details = append(details, "metrics_listen", monitor.Addr().String())
+	}
+
+	logger.Info("listening", details...)
+	return listener, monitor, nil
+}
+
+// checkServer connects, and reports a wrong address, password or capacity before the first request meets it.
+func (opts *proxyOptions) checkServer(ctx context.Context, c *client.Client, logger *slog.Logger) {
+	if err := c.Ready(ctx); err != nil {
+		if ctx.Err() == nil {
+			logger.Error("cannot connect to semserver; check --addr and the password", "error", err)
+		}
+		return
+	}
+
+	for _, l := range opts.limits {
+		_, warning := run.CapacityWarning(ctx, c, l.name, l.capacity)
+		if warning != "" {
+			logger.Warn(strings.TrimPrefix(warning, "warning: "), "semaphore", l.name)
+		}
+	}
+}
+
+// newProxyLogger returns a log like that of semserver, because the proxy is a server too.
+func newProxyLogger(out *printer) *slog.Logger {
+	if out.json {
+		return slog.New(slog.NewJSONHandler(out.stderr, nil))
+	}
+	return slog.New(slog.NewTextHandler(out.stderr, nil))
+}
+
+func parseUpstream(s string) (*url.URL, error) {
+	u, err := url.Parse(s)
+	switch {
+	case err != nil, u.Scheme != "http" && u.Scheme != "https", u.Hostname() == "":
+		return nil, errors.New("must be a URL such as http://vllm:8000 or https://api.example.com")
+	case u.User != nil:
+		return nil, errors.New("must not contain a login; the callers send their own credentials")
+	case u.RawQuery != "" || u.Fragment != "":
+		return nil, errors.New("must not contain a query or a fragment")
+	}
+	return u, nil
+}
+
+// parseListenAddress accepts HOST:PORT, :PORT for all interfaces, and PORT for the loopback interface.
+func parseListenAddress(s string) (string, error) {
+	if !strings.Contains(s, ":") {
+		s = "127.0.0.1:" + s
+	}
+	_, port, err := net.SplitHostPort(s)
+	if err == nil {
+		_, err = strconv.ParseUint(port, 10, 16)
+	}
+	if err != nil {
+		return "", errors.New("must be an address such as 8080, 10.0.0.1:8080 or :8080")
+	}
+	return s, nil
+}
+
+// parseHeaderName returns the canonical form of a header's name.
+func parseHeaderName(s string) (string, error) {
+	if s == "" || strings.ContainsAny(s, " \t:,=") {
+		return "", errors.New("must be the name of a header, such as X-Tenant")
+	}
+	return http.CanonicalHeaderKey(s), nil
+}
