@@ -78,6 +78,9 @@ type Config struct {
 	Stopped func(reason error)
 	// Expired, if set, is called for each lease that expires while this node leads. It must not block.
 	Expired func(semaphore.Expiry)
+	// Applied, if set, is called on every node for each entry that expires leases or makes changes, also when the node
+	// replays its log. at is the leader's time. It must not block or use the node.
+	Applied func(at time.Time, expired []semaphore.Expiry, changes []semaphore.Change)
 
 	Clock   Clock
 	Logger  *slog.Logger // optional

@@ -11,7 +11,7 @@
 //	replies.go       the node that got the request completes the call
 //	waiters.go       a queued SEM.ACQUIRE waits for the entry that grants it
 //
-// Reads take the same path, which makes them linearizable.
+// Reads take the same path, which makes them linearizable. Only the history's samples bypass it (local.go).
 //
 // If a call is not applied within Config.Hold, the node abandons it. The client gets CLUSTERDOWN if the call is
 // certain never to be applied, and UNCERTAIN otherwise. If an uncertain call gets a grant after all, the node revokes

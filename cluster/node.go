@@ -110,6 +110,7 @@ func (n *Node) buildRequestPath(p peers) {
 		fatal:       cfg.Fatal,
 		wake:        n.wake,
 		expired:     n.reportExpired,
+		applied:     cfg.Applied,
 		beforeApply: n.store.BeforeApply,
 	}
 	n.stateMachine.setState(fsm.New())

@@ -6,6 +6,7 @@ import (
 	"io"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +22,7 @@ var errSessionReplaced = errors.New("another process has connected to the leader
 // stateMachine adapts fsm.State to raft.FSM and passes the results on. Replies come from here and not from
 // Raft's futures, because an entry can be applied after its future has failed.
 //
-// Raft calls its methods from one goroutine. Other goroutines use only backups and the atomic fields.
+// Raft calls its methods from one goroutine. Other goroutines use only backups, the atomic fields, and state under mu.
 type stateMachine struct {
 	nodeID      string
 	process     uint64
@@ -33,9 +34,11 @@ type stateMachine struct {
 	fatal       func(error) // does not return
 	wake        func()      // called after each entry, which may have made room for the next
 	expired     func([]semaphore.Expiry)
+	applied     func(at time.Time, expired []semaphore.Expiry, changes []semaphore.Change) // may be nil
 	// beforeApply waits until an entry is on this node's disk. It returns false if it never will be.
 	beforeApply func(index uint64) bool
 
+	mu         sync.Mutex // held while Raft's goroutine uses state, and by LocalReader
 	state      *fsm.State
 	lastClock  clockReading // the state's clock, and when this node applied the entry that set it
 	incomplete bool         // entries were skipped because the node closed before they were flushed
@@ -117,6 +120,9 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 
 // Apply implements raft.FSM. It returns an entryResult.
 func (m *stateMachine) Apply(l *raft.Log) any {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
 	start := m.clock.Monotonic()
 	result, err := m.state.Apply(l.Data, l.Term, m.wantsReplies)
 	if err != nil {
@@ -147,6 +153,9 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	m.replier.entryApplied(l.Term, result, m.state)
 	m.followers.Publish(result)
 	m.expired(result.Expired)
+	if m.applied != nil && len(result.Expired)+len(result.Changes) > 0 {
+		m.applied(time.UnixMicro(result.Wall), result.Expired, result.Changes)
+	}
 	if string(l.Extensions) == checksumMark {
 		m.checksummer.schedule(l.Index, m.state)
 	}
@@ -167,6 +176,9 @@ func (m *stateMachine) sessionReplaced() bool {
 }
 
 func (m *stateMachine) applyConfiguration(c raft.Configuration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
 	var ids []string
 	for _, s := range c.Servers {
 		ids = append(ids, string(s.ID))
@@ -177,6 +189,9 @@ func (m *stateMachine) applyConfiguration(c raft.Configuration) {
 
 // Snapshot implements raft.FSM. It takes constant time, and the snapshot is written concurrently with Apply.
 func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
 	if m.incomplete {
 		return nil, errors.New("the state lacks entries that were not flushed")
 	}
@@ -196,6 +211,9 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 // Restore implements raft.FSM. It drops the old state first, so that two states are never in memory. An error is
 // therefore fatal, but it is unlikely: the snapshot store has already verified the checksum.
 func (m *stateMachine) Restore(r io.ReadCloser) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
 	defer r.Close()
 	m.state = nil
 	runtime.GC()

@@ -50,10 +50,13 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 
 	result.Events = s.events
 	result.Expired = s.expired
+	result.Changes = s.changes
+	result.Wall = s.wall
 	result.Dropped = s.dropped
 	s.events = nil
 	s.dropped = nil
 	s.expired = nil
+	s.changes = nil
 	s.wanted = nil
 	return result, nil
 }

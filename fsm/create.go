@@ -27,7 +27,8 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 		if err := s.checkMemory(sizeOfSemaphore(req.Key) + growthForSettings(nil, settings)); err != nil {
 			return reject(err)
 		}
-		s.add(req.Key, req.Capacity, settings)
+		created := s.add(req.Key, req.Capacity, settings)
+		s.report(semaphore.Change{Kind: semaphore.ChangeCreated, Key: req.Key, User: req.User, After: created.setup()})
 		s.lastToken = max(s.lastToken, req.MinToken)
 		return semaphore.Reply{}
 	}
@@ -39,8 +40,10 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 	}
 	s.lastToken = max(s.lastToken, req.MinToken)
 	if sem.rec.implicit {
+		before := sem.setup()
 		s.confirm(sem, req.Settings.Idle)
 		s.schedule(sem)
+		s.reportSetup(semaphore.Change{Kind: semaphore.ChangeResized, Key: req.Key, User: req.User, Before: before, After: sem.setup()})
 	}
 	return semaphore.Reply{}
 }
@@ -99,6 +102,7 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	// same can happen when the capacity rises from 0, because capacity 0 accepts waiters of any size.
 	limitsMayBeLower := req.Capacity < sem.rec.capacity || sem.rec.capacity == 0 || policyOf(settings) != sem.rec.policy()
 
+	before := sem.setup()
 	rec := s.mutable(sem)
 	rec.capacity = req.Capacity
 	s.setSettings(sem, settings)
@@ -110,6 +114,7 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 		// passed, or because a faster bucket no longer delays the removal (see nextDeadline).
 		rec.unusedSince = s.now
 	}
+	s.reportSetup(semaphore.Change{Kind: semaphore.ChangeResized, Key: req.Key, User: req.User, Before: before, After: sem.setup()})
 
 	if limitsMayBeLower {
 		s.startReview(sem)
@@ -138,6 +143,7 @@ func (s *State) delete(req *semaphore.Delete) semaphore.Reply {
 
 	s.rejectAll(sem)
 	s.remove(sem)
+	s.report(semaphore.Change{Kind: semaphore.ChangeDeleted, Key: req.Key, User: req.User})
 	return yes()
 }
 

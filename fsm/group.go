@@ -118,11 +118,22 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 		return reject(err)
 	}
 
+	before := sem.groupSetup(req.Group)
 	if sem.rec.implicit {
 		s.confirm(sem, semaphore.OptionalDuration{}) // the default IDLE would delete the override
 	}
 
 	s.overrideGroup(sem, req)
+
+	s.reportSetup(semaphore.Change{
+		Kind:     semaphore.ChangeGroup,
+		Key:      req.Key,
+		User:     req.User,
+		Group:    req.Group,
+		HasGroup: true,
+		Before:   before,
+		After:    sem.groupSetup(req.Group),
+	})
 
 	limitChanges := req.Limit.Set || req.Budget.Set || req.Reset
 	if g := sem.rec.scheduler.byName.get(req.Group); limitChanges && g != nil && g.queue.Len() > 0 {

@@ -19,6 +19,19 @@ func (s *State) read(key string, describe func(sem *semState) any) semaphore.Rep
 	return semaphore.Reply{Value: describe(sem)}
 }
 
+// Peek answers an Inspect or a Scan outside of the log, and panics for other requests. It changes nothing, so the reply
+// describes the state as of the last entry.
+func (s *State) Peek(request semaphore.Request) semaphore.Reply {
+	if scan, ok := request.(semaphore.Scan); ok {
+		return semaphore.Reply{Value: s.listKeys(scan)}
+	}
+	sem := s.byName.get(request.(semaphore.Inspect).Key)
+	if sem == nil {
+		return reject(semaphore.ErrNoSemaphore)
+	}
+	return semaphore.Reply{Value: s.info(sem)}
+}
+
 // checkToken answers whether a holder has a grant with exactly this token.
 func (s *State) checkToken(req *semaphore.Check) semaphore.Reply {
 	_, g := s.findGrant(req.Key, req.Holder, 0)
@@ -258,7 +271,11 @@ func (s *State) scan(req semaphore.Scan) semaphore.Reply {
 	if !s.wantReplies {
 		return semaphore.Reply{}
 	}
+	return semaphore.Reply{Value: s.listKeys(req)}
+}
+
+func (s *State) listKeys(req semaphore.Scan) *semaphore.KeyPage {
 	page := &semaphore.KeyPage{}
 	page.Next = list(s.records.Ascend, req.Cursor, req.Count, func(r *record) { page.Keys = append(page.Keys, r.name) })
-	return semaphore.Reply{Value: page}
+	return page
 }

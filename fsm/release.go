@@ -11,6 +11,9 @@ func (s *State) release(req *semaphore.Release) semaphore.Reply {
 	if g == nil || !matchesOwner(req.Owner, g.owner()) {
 		return no()
 	}
+	if req.Force {
+		s.report(semaphore.Change{Kind: semaphore.ChangeReleased, Key: req.Key, User: req.User, Grant: s.describeExpiry(sem, g)})
+	}
 	if req.Cost.Set {
 		s.settle(sem, g, req.Cost.Value)
 	}

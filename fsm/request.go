@@ -116,19 +116,26 @@ func appendRelease(dst []byte, req *semaphore.Release) []byte {
 	dst = binary.AppendVarint(dst, req.Token)
 	dst = appendText(dst, req.Owner)
 	dst = appendBool(dst, req.Force)
+	if req.Force {
+		dst = appendText(dst, req.User)
+	}
 	dst = appendBool(dst, req.Cost.Set)
 	return binary.AppendVarint(dst, req.Cost.Value)
 }
 
 func (r *reader) release() semaphore.Release {
-	return semaphore.Release{
+	req := semaphore.Release{
 		Key:    r.text(),
 		Holder: r.text(),
 		Token:  r.svar(),
 		Owner:  r.text(),
 		Force:  r.bool(),
-		Cost:   semaphore.OptionalInt{Set: r.bool(), Value: r.svar()},
 	}
+	if req.Force {
+		req.User = r.text()
+	}
+	req.Cost = semaphore.OptionalInt{Set: r.bool(), Value: r.svar()}
+	return req
 }
 
 func appendRenew(dst []byte, req *semaphore.Renew) []byte {

@@ -17,6 +17,8 @@ type Result struct {
 	Events       []Event            // the waits that ended, for the same processes as Batches
 	Dropped      []*DroppedQueue    // more waits that ended, of all processes
 	Expired      []semaphore.Expiry // the leases that ended while they were held
+	Changes      []semaphore.Change // what operators have done, through any process
+	Wall         int64              // the leader's wall clock, in Unix microseconds
 }
 
 // BatchResult holds the replies to a batch. Replies[i] answers the ticket {Process, First+i}.
@@ -91,6 +93,7 @@ func (s *State) describeExpiry(sem *semState, g *grant) semaphore.Expiry {
 		Permits: g.permits(),
 		Held:    duration(ended.sub(g.granted)),
 		Label:   g.label(),
+		Group:   g.group(),
 	}
 }
 

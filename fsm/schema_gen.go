@@ -1509,8 +1509,8 @@ func (z *StoreTemplates) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendArrayHeader(o, uint32(len(z.Templates[za0001].Groups)))
 				for za0002 := range z.Templates[za0001].Groups {
 					// check for omitted fields
-					zb0014Len := uint32(7)
-					var zb0014Mask uint8 /* 7 bits */
+					zb0014Len := uint32(8)
+					var zb0014Mask uint8 /* 8 bits */
 					_ = zb0014Mask
 					if z.Templates[za0001].Groups[za0002].Key == "" {
 						zb0014Len--
@@ -1539,6 +1539,10 @@ func (z *StoreTemplates) MarshalMsg(b []byte) (o []byte, err error) {
 					if z.Templates[za0001].Groups[za0002].Budget == (semaphore.OptionalRate{}) {
 						zb0014Len--
 						zb0014Mask |= 0x40
+					}
+					if z.Templates[za0001].Groups[za0002].User == "" {
+						zb0014Len--
+						zb0014Mask |= 0x80
 					}
 					// variable map header, size zb0014Len
 					o = append(o, 0x80|uint8(zb0014Len))
@@ -1723,6 +1727,11 @@ func (z *StoreTemplates) MarshalMsg(b []byte) (o []byte, err error) {
 									o = msgp.AppendInt64(o, z.Templates[za0001].Groups[za0002].Budget.Burst)
 								}
 							}
+						}
+						if (zb0014Mask & 0x80) == 0 { // if not omitted
+							// string "User"
+							o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
+							o = msgp.AppendString(o, z.Templates[za0001].Groups[za0002].User)
 						}
 					}
 				}
@@ -2395,6 +2404,12 @@ func (z *StoreTemplates) UnmarshalMsg(bts []byte) (o []byte, err error) {
 											}
 										}
 									}
+								case "User":
+									z.Templates[za0001].Groups[za0002].User, bts, err = msgp.ReadStringBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "User")
+										return
+									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
@@ -2431,7 +2446,7 @@ func (z *StoreTemplates) Msgsize() (s int) {
 	for za0001 := range z.Templates {
 		s += 1 + 3 + msgp.Uint64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + msgp.ArrayHeaderSize
 		for za0002 := range z.Templates[za0001].Groups {
-			s += 1 + 4 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
+			s += 1 + 4 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].User)
 		}
 	}
 	return
@@ -7227,8 +7242,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0002Len := uint32(5)
-				var zb0002Mask uint8 /* 5 bits */
+				zb0002Len := uint32(6)
+				var zb0002Mask uint8 /* 6 bits */
 				_ = zb0002Mask
 				if z.Create.Key == "" {
 					zb0002Len--
@@ -7249,6 +7264,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				if z.Create.IfAbsent == false {
 					zb0002Len--
 					zb0002Mask |= 0x10
+				}
+				if z.Create.User == "" {
+					zb0002Len--
+					zb0002Mask |= 0x20
 				}
 				// variable map header, size zb0002Len
 				o = append(o, 0x80|uint8(zb0002Len))
@@ -7649,6 +7668,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						o = append(o, 0xa8, 0x49, 0x66, 0x41, 0x62, 0x73, 0x65, 0x6e, 0x74)
 						o = msgp.AppendBool(o, z.Create.IfAbsent)
 					}
+					if (zb0002Mask & 0x20) == 0 { // if not omitted
+						// string "User"
+						o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
+						o = msgp.AppendString(o, z.Create.User)
+					}
 				}
 			}
 		}
@@ -7659,8 +7683,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0013Len := uint32(3)
-				var zb0013Mask uint8 /* 3 bits */
+				zb0013Len := uint32(4)
+				var zb0013Mask uint8 /* 4 bits */
 				_ = zb0013Mask
 				if z.Resize.Key == "" {
 					zb0013Len--
@@ -7673,6 +7697,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				if z.Resize.Settings == (semaphore.Settings{}) {
 					zb0013Len--
 					zb0013Mask |= 0x4
+				}
+				if z.Resize.User == "" {
+					zb0013Len--
+					zb0013Mask |= 0x8
 				}
 				// variable map header, size zb0013Len
 				o = append(o, 0x80|uint8(zb0013Len))
@@ -8063,6 +8091,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							}
 						}
 					}
+					if (zb0013Mask & 0x8) == 0 { // if not omitted
+						// string "User"
+						o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
+						o = msgp.AppendString(o, z.Resize.User)
+					}
 				}
 			}
 		}
@@ -8073,8 +8106,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0024Len := uint32(2)
-				var zb0024Mask uint8 /* 2 bits */
+				zb0024Len := uint32(3)
+				var zb0024Mask uint8 /* 3 bits */
 				_ = zb0024Mask
 				if z.Delete.Key == "" {
 					zb0024Len--
@@ -8083,6 +8116,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				if z.Delete.Force == false {
 					zb0024Len--
 					zb0024Mask |= 0x2
+				}
+				if z.Delete.User == "" {
+					zb0024Len--
+					zb0024Mask |= 0x4
 				}
 				// variable map header, size zb0024Len
 				o = append(o, 0x80|uint8(zb0024Len))
@@ -8098,6 +8135,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						// string "Force"
 						o = append(o, 0xa5, 0x46, 0x6f, 0x72, 0x63, 0x65)
 						o = msgp.AppendBool(o, z.Delete.Force)
+					}
+					if (zb0024Mask & 0x4) == 0 { // if not omitted
+						// string "User"
+						o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
+						o = msgp.AppendString(o, z.Delete.User)
 					}
 				}
 			}
@@ -8154,8 +8196,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0026Len := uint32(7)
-				var zb0026Mask uint8 /* 7 bits */
+				zb0026Len := uint32(8)
+				var zb0026Mask uint8 /* 8 bits */
 				_ = zb0026Mask
 				if z.SetGroup.Key == "" {
 					zb0026Len--
@@ -8184,6 +8226,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				if z.SetGroup.Budget == (semaphore.OptionalRate{}) {
 					zb0026Len--
 					zb0026Mask |= 0x40
+				}
+				if z.SetGroup.User == "" {
+					zb0026Len--
+					zb0026Mask |= 0x80
 				}
 				// variable map header, size zb0026Len
 				o = append(o, 0x80|uint8(zb0026Len))
@@ -8369,6 +8415,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							}
 						}
 					}
+					if (zb0026Mask & 0x80) == 0 { // if not omitted
+						// string "User"
+						o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
+						o = msgp.AppendString(o, z.SetGroup.User)
+					}
 				}
 			}
 		}
@@ -8379,8 +8430,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0031Len := uint32(4)
-				var zb0031Mask uint8 /* 4 bits */
+				zb0031Len := uint32(5)
+				var zb0031Mask uint8 /* 5 bits */
 				_ = zb0031Mask
 				if z.Pause.Key == "" {
 					zb0031Len--
@@ -8397,6 +8448,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				if z.Pause.HasGroup == false {
 					zb0031Len--
 					zb0031Mask |= 0x8
+				}
+				if z.Pause.User == "" {
+					zb0031Len--
+					zb0031Mask |= 0x10
 				}
 				// variable map header, size zb0031Len
 				o = append(o, 0x80|uint8(zb0031Len))
@@ -8422,6 +8477,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						// string "HasGroup"
 						o = append(o, 0xa8, 0x48, 0x61, 0x73, 0x47, 0x72, 0x6f, 0x75, 0x70)
 						o = msgp.AppendBool(o, z.Pause.HasGroup)
+					}
+					if (zb0031Mask & 0x10) == 0 { // if not omitted
+						// string "User"
+						o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
+						o = msgp.AppendString(o, z.Pause.User)
 					}
 				}
 			}
@@ -9494,8 +9554,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							o = msgp.AppendArrayHeader(o, uint32(len(z.StoreTemplates.Templates[za0001].Groups)))
 							for za0002 := range z.StoreTemplates.Templates[za0001].Groups {
 								// check for omitted fields
-								zb0057Len := uint32(7)
-								var zb0057Mask uint8 /* 7 bits */
+								zb0057Len := uint32(8)
+								var zb0057Mask uint8 /* 8 bits */
 								_ = zb0057Mask
 								if z.StoreTemplates.Templates[za0001].Groups[za0002].Key == "" {
 									zb0057Len--
@@ -9524,6 +9584,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								if z.StoreTemplates.Templates[za0001].Groups[za0002].Budget == (semaphore.OptionalRate{}) {
 									zb0057Len--
 									zb0057Mask |= 0x40
+								}
+								if z.StoreTemplates.Templates[za0001].Groups[za0002].User == "" {
+									zb0057Len--
+									zb0057Mask |= 0x80
 								}
 								// variable map header, size zb0057Len
 								o = append(o, 0x80|uint8(zb0057Len))
@@ -9708,6 +9772,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 												o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Groups[za0002].Budget.Burst)
 											}
 										}
+									}
+									if (zb0057Mask & 0x80) == 0 { // if not omitted
+										// string "User"
+										o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
+										o = msgp.AppendString(o, z.StoreTemplates.Templates[za0001].Groups[za0002].User)
 									}
 								}
 							}
@@ -10149,6 +10218,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							err = msgp.WrapError(err, "Create", "IfAbsent")
 							return
 						}
+					case "User":
+						z.Create.User, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Create", "User")
+							return
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -10557,6 +10632,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								}
 							}
 						}
+					case "User":
+						z.Resize.User, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Resize", "User")
+							return
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -10601,6 +10682,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						z.Delete.Force, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Delete", "Force")
+							return
+						}
+					case "User":
+						z.Delete.User, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Delete", "User")
 							return
 						}
 					default:
@@ -10871,6 +10958,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								}
 							}
 						}
+					case "User":
+						z.SetGroup.User, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "SetGroup", "User")
+							return
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -10927,6 +11020,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						z.Pause.HasGroup, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Pause", "HasGroup")
+							return
+						}
+					case "User":
+						z.Pause.User, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Pause", "User")
 							return
 						}
 					default:
@@ -12300,6 +12399,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 														}
 													}
 												}
+											case "User":
+												z.StoreTemplates.Templates[za0001].Groups[za0002].User, bts, err = msgp.ReadStringBytes(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "User")
+													return
+												}
 											default:
 												bts, err = msgp.Skip(bts)
 												if err != nil {
@@ -12345,19 +12450,19 @@ func (z *requestMessage) Msgsize() (s int) {
 	if z.Create == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Create.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 9 + msgp.Int64Size + 9 + msgp.BoolSize
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Create.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 9 + msgp.Int64Size + 9 + msgp.BoolSize + 5 + msgp.StringPrefixSize + len(z.Create.User)
 	}
 	s += 2
 	if z.Resize == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Resize.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Resize.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.Resize.User)
 	}
 	s += 2
 	if z.Delete == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Delete.Key) + 6 + msgp.BoolSize
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Delete.Key) + 6 + msgp.BoolSize + 5 + msgp.StringPrefixSize + len(z.Delete.User)
 	}
 	s += 2
 	if z.Reconcile == nil {
@@ -12369,13 +12474,13 @@ func (z *requestMessage) Msgsize() (s int) {
 	if z.SetGroup == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.SetGroup.Key) + 6 + msgp.StringPrefixSize + len(z.SetGroup.Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.SetGroup.Key) + 6 + msgp.StringPrefixSize + len(z.SetGroup.Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.SetGroup.User)
 	}
 	s += 2
 	if z.Pause == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Pause.Key) + 9 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.Pause.Group) + 9 + msgp.BoolSize
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Pause.Key) + 9 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.Pause.Group) + 9 + msgp.BoolSize + 5 + msgp.StringPrefixSize + len(z.Pause.User)
 	}
 	s += 2
 	if z.Cancel == nil {
@@ -12463,7 +12568,7 @@ func (z *requestMessage) Msgsize() (s int) {
 		for za0001 := range z.StoreTemplates.Templates {
 			s += 1 + 3 + msgp.Uint64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + msgp.ArrayHeaderSize
 			for za0002 := range z.StoreTemplates.Templates[za0001].Groups {
-				s += 1 + 4 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
+				s += 1 + 4 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].User)
 			}
 		}
 	}
@@ -14252,8 +14357,8 @@ func (z *session) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendArrayHeader(o, uint32(len(z.templates[za0001].Groups)))
 				for za0002 := range z.templates[za0001].Groups {
 					// check for omitted fields
-					zb0014Len := uint32(7)
-					var zb0014Mask uint8 /* 7 bits */
+					zb0014Len := uint32(8)
+					var zb0014Mask uint8 /* 8 bits */
 					_ = zb0014Mask
 					if z.templates[za0001].Groups[za0002].Key == "" {
 						zb0014Len--
@@ -14282,6 +14387,10 @@ func (z *session) MarshalMsg(b []byte) (o []byte, err error) {
 					if z.templates[za0001].Groups[za0002].Budget == (semaphore.OptionalRate{}) {
 						zb0014Len--
 						zb0014Mask |= 0x40
+					}
+					if z.templates[za0001].Groups[za0002].User == "" {
+						zb0014Len--
+						zb0014Mask |= 0x80
 					}
 					// variable map header, size zb0014Len
 					o = append(o, 0x80|uint8(zb0014Len))
@@ -14466,6 +14575,11 @@ func (z *session) MarshalMsg(b []byte) (o []byte, err error) {
 									o = msgp.AppendInt64(o, z.templates[za0001].Groups[za0002].Budget.Burst)
 								}
 							}
+						}
+						if (zb0014Mask & 0x80) == 0 { // if not omitted
+							// string "User"
+							o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
+							o = msgp.AppendString(o, z.templates[za0001].Groups[za0002].User)
 						}
 					}
 				}
@@ -15156,6 +15270,12 @@ func (z *session) UnmarshalMsg(bts []byte) (o []byte, err error) {
 											}
 										}
 									}
+								case "User":
+									z.templates[za0001].Groups[za0002].User, bts, err = msgp.ReadStringBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "User")
+										return
+									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
@@ -15192,7 +15312,7 @@ func (z *session) Msgsize() (s int) {
 	for za0001 := range z.templates {
 		s += 1 + 3 + msgp.Uint64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + msgp.ArrayHeaderSize
 		for za0002 := range z.templates[za0001].Groups {
-			s += 1 + 4 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
+			s += 1 + 4 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].User)
 		}
 	}
 	return

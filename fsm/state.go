@@ -49,6 +49,7 @@ type State struct {
 	wanted      func(process uint64) bool // the argument of Apply
 	events      []Event                   // for Result.Events
 	expired     []semaphore.Expiry        // for Result.Expired
+	changes     []semaphore.Change        // for Result.Changes
 	dropped     []*DroppedQueue           // for Result.Dropped
 	limits      semaphore.Limits          // the limits that the current batch carries
 	wantReplies bool                      // whether the caller of Apply wants the replies to the current batch

@@ -140,6 +140,7 @@ func (s *State) pause(req *semaphore.Pause) semaphore.Reply {
 	}
 	s.mutable(sem).unusedSince = s.now // restart IDLE, or ending a pause early could remove the semaphore at once
 
+	previousEnd := sem.pauseEnd(req)
 	sc := s.mutableScheduler(sem)
 	var end Time
 	if req.HasGroup {
@@ -150,6 +151,16 @@ func (s *State) pause(req *semaphore.Pause) semaphore.Reply {
 	} else {
 		sc.throttle.pause(s.now, micros(req.Duration))
 		end = sc.throttle.pausedUntil
+	}
+	if end != previousEnd {
+		s.report(semaphore.Change{
+			Kind:     semaphore.ChangePaused,
+			Key:      req.Key,
+			User:     req.User,
+			Group:    req.Group,
+			HasGroup: req.HasGroup,
+			Paused:   s.until(end),
+		})
 	}
 	s.grantWaiters(sem) // even a new pause can let waiters through, if the paused group's waiter was blocking them
 

@@ -19,8 +19,9 @@ type Create struct {
 	Key      string
 	Capacity int64
 	Settings Settings
-	MinToken int64 // all later tokens are greater than MinToken; 0: no minimum
-	IfAbsent bool  // accept an existing semaphore regardless of its settings
+	MinToken int64  // all later tokens are greater than MinToken; 0: no minimum
+	IfAbsent bool   // accept an existing semaphore regardless of its settings
+	User     string // the sender, for Change.User
 }
 
 // Acquire asks for permits.
@@ -76,6 +77,7 @@ type Release struct {
 	// Force declares that the sender is not the holder, but for example an operator. It only marks the release for the
 	// event log. Token and Owner still have to match.
 	Force bool
+	User  string // the sender, for Change.User; only with Force
 	// Cost is what the holder really used, 0 or more. The budgets are charged or refunded the difference from
 	// Acquire.Cost. If it is unset, the estimate stands.
 	Cost OptionalInt
@@ -124,6 +126,7 @@ type Resize struct {
 	Key      string
 	Capacity int64
 	Settings Settings
+	User     string // the sender, for Change.User
 }
 
 // SetGroup overrides the settings of one group (SEM.GROUP). An unset field keeps its current value.
@@ -136,6 +139,7 @@ type SetGroup struct {
 	Weight OptionalInt  // 1 … MaxWeight
 	Rate   OptionalRate // applies in addition to Settings.Rate
 	Budget OptionalRate // applies in addition to Settings.Budget
+	User   string       // the sender, for Change.User
 }
 
 // Pause stops all grants for Duration. Waiters stay in the queue. If a longer pause is in force, it continues. A
@@ -144,7 +148,8 @@ type Pause struct {
 	Key      string
 	Duration time.Duration
 	Group    string
-	HasGroup bool // pause only Group, which may be ""
+	HasGroup bool   // pause only Group, which may be ""
+	User     string // the sender, for Change.User
 }
 
 // Inspect asks for the Info of a semaphore (SEM.INFO).
@@ -186,7 +191,8 @@ type Scan struct {
 // Delete removes a semaphore. Its waiters are answered ErrNoSemaphore.
 type Delete struct {
 	Key   string
-	Force bool // delete even if permits are held
+	Force bool   // delete even if permits are held
+	User  string // the sender, for Change.User
 }
 
 // Semaphore returns the key.

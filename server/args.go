@@ -12,6 +12,7 @@ import (
 type parser struct {
 	server  *Server
 	label   string // the default LABEL: client name and address
+	user    string // the client's user
 	lastKey string // the previous command's key, reused to save an allocation if the next key is the same
 
 	// These fields describe the current command.

@@ -319,6 +319,7 @@ func (c *conn) updateInfo(change func(*clientInfo)) {
 
 	c.in.unauthenticated = !info.login.authenticated
 	c.out.resp3 = info.protocol == 3
+	c.parser.user = info.login.user
 	c.parser.label = c.identity().Label()
 }
 

@@ -97,6 +97,7 @@ func parseRelease(p *parser) semaphore.Request {
 			r.Owner = p.name("OWNER")
 		case "FORCE":
 			r.Force = true
+			r.User = p.user
 		case "COST":
 			// A release must not fail because the work was expensive. A cost above a budget's amount counts as that
 			// amount, so lowering it here changes nothing.
@@ -137,7 +138,7 @@ func parseCheck(p *parser) semaphore.Request {
 }
 
 func parseCreate(p *parser) semaphore.Request {
-	r := semaphore.Create{Key: p.key(), Capacity: p.capacity("capacity")}
+	r := semaphore.Create{Key: p.key(), Capacity: p.capacity("capacity"), User: p.user}
 	for p.nextOption() {
 		switch p.option {
 		case "MINTOKEN":
@@ -152,7 +153,7 @@ func parseCreate(p *parser) semaphore.Request {
 }
 
 func parseResize(p *parser) semaphore.Request {
-	r := semaphore.Resize{Key: p.key(), Capacity: p.capacity("capacity")}
+	r := semaphore.Resize{Key: p.key(), Capacity: p.capacity("capacity"), User: p.user}
 	for p.nextOption() {
 		parseSetting(p, &r.Settings)
 	}
@@ -213,7 +214,7 @@ func parseBucket(p *parser) (amount int64, period time.Duration, burst int64) {
 }
 
 func parseGroup(p *parser) semaphore.Request {
-	r := semaphore.SetGroup{Key: p.key(), Group: p.text("group")}
+	r := semaphore.SetGroup{Key: p.key(), Group: p.text("group"), User: p.user}
 	for p.nextOption() {
 		switch p.option {
 		case "LIMIT":
@@ -237,7 +238,7 @@ func parseGroup(p *parser) semaphore.Request {
 }
 
 func parsePause(p *parser) semaphore.Request {
-	r := semaphore.Pause{Key: p.key(), Duration: p.duration("the pause", 0, semaphore.MaxDuration, "")}
+	r := semaphore.Pause{Key: p.key(), Duration: p.duration("the pause", 0, semaphore.MaxDuration, ""), User: p.user}
 	for p.nextOption() {
 		r.Group = p.text("GROUP")
 		r.HasGroup = true
@@ -246,7 +247,7 @@ func parsePause(p *parser) semaphore.Request {
 }
 
 func parseDelete(p *parser) semaphore.Request {
-	r := semaphore.Delete{Key: p.key()}
+	r := semaphore.Delete{Key: p.key(), User: p.user}
 	for p.nextOption() {
 		r.Force = true
 	}

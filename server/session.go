@@ -96,6 +96,14 @@ func (s *Session) mayRun(cmd *command, key string) bool {
 	return authorize(s.c.user, cmd, [][]byte{[]byte(key)}) == nil
 }
 
+// Authorize returns nil if a command is valid and the user may run it. It does not run it.
+func (s *Session) Authorize(words ...string) error {
+	if err := s.c.prepare(new(call), toArgs(words)); err != nil {
+		return s.c.server.metrics.countError(err)
+	}
+	return nil
+}
+
 // Nodes runs SEM.NODE LIST.
 func (s *Session) Nodes() ([]wire.Node, error) {
 	server := s.c.server

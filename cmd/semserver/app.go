@@ -110,7 +110,11 @@ func (a *app) open() error {
 		return err
 	}
 	backend := a.backend
-	a.wg.Go(func() { a.monitor.ServeScrapes(ctx, backend) })
+	var sampled monitor.Reader = backend
+	if node, ok := backend.(*cluster.Node); ok {
+		sampled = node.Local() // ordinary reads would keep an idle cluster writing to its log
+	}
+	a.wg.Go(func() { a.monitor.ReadBackend(ctx, backend, sampled) })
 
 	return a.serveClients(registry, serverConfig)
 }

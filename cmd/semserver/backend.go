@@ -38,6 +38,7 @@ func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.C
 	}
 	cfg.Metrics = cluster.NewMetrics(registry)
 	cfg.Expired = a.monitor.Expired
+	cfg.Applied = a.monitor.Applied
 	cfg.Stopped = a.fail
 	cfg.Fatal = func(err error) { a.cfg.exit(logExit(a.cfg.log, err)) }
 

@@ -48,6 +48,7 @@ type config struct {
 	maxBufferBytes  *int64 // never nil
 	allowedHosts    []string
 	passwordFiles   server.PasswordFiles
+	historyInterval *time.Duration // nil for the default
 	grafanaURL      string
 	aclFile         string
 	secretFile      string // --cluster-secret-file
@@ -123,7 +124,7 @@ func (c *config) validate() error {
 	steps := []func() error{
 		c.completeBackend,
 		c.completeServer,
-		c.monitor.Validate,
+		c.completeMonitor,
 		c.checkGrafanaURL,
 		c.checkBufferLimit,
 		c.checkAddresses,
@@ -134,6 +135,19 @@ func (c *config) validate() error {
 		}
 	}
 	return nil
+}
+
+func (c *config) completeMonitor() error {
+	c.monitor.InferChanges = c.redisMode()
+	switch {
+	case c.historyInterval != nil:
+		c.monitor.HistoryInterval = *c.historyInterval
+	case c.redisMode():
+		c.monitor.HistoryInterval = 30 * time.Second // each sample is a call of the user's Redis
+	default:
+		c.monitor.HistoryInterval = 10 * time.Second
+	}
+	return c.monitor.Validate()
 }
 
 // checkGrafanaURL accepts only a URL that the console can show to every user as a link.

@@ -51,6 +51,7 @@ func (c *config) generalFlags() *pflag.FlagSet {
 	f.Var(choice(&c.logLevel, "debug", "grant", "info", "warn", "error"), "log-level", "Lowest level to log; grant adds every grant and release")
 	f.Var(list(&c.monitor.Patterns, "PATTERN", oneItem), "metrics-match", "Glob that selects the semaphores with their own metrics; repeatable (default: all)")
 	f.Var(integer(&c.monitor.Limit), "metrics-limit", "Maximum number of semaphores with their own metrics; 0 for none")
+	f.Var(optionalDuration(&c.historyInterval), "history-interval", "Time between the 360 samples that the web console shows; 0 for no history (default: 10s, or 30s with --redis)")
 	f.Var(text(&c.grafanaURL, "URL"), "grafana-url", "Address of the Grafana dashboard to which the web console links")
 	f.Var(duration(&c.cluster.Hold), "hold", "How long a request waits for a leader or for Redis before it fails")
 	f.Var(duration(&c.shutdownTimeout), "shutdown-timeout", "How long a graceful shutdown waits for pending replies")

@@ -71,6 +71,19 @@ func duration(p *time.Duration) flagValue {
 	return v
 }
 
+// optionalDuration is like duration, but *p stays nil unless the flag is given.
+func optionalDuration(p **time.Duration) flagValue {
+	var d time.Duration
+	v := duration(&d)
+	parse := v.set
+	v.set = func(s string) error {
+		*p = &d
+		return parse(s)
+	}
+	v.defaultText = ""
+	return v
+}
+
 // size returns a flag for a number of bytes. *p stays nil unless the flag is given.
 func size(p **int64) flagValue {
 	v := scalar(p, "SIZE", "a size such as 512MiB or 2GB", func(s string) (*int64, bool) {

@@ -52,9 +52,11 @@ func (s *Server) apiRoutes() http.Handler {
 	read("/v1/semaphores/{name}/groups", reads, listGroups, "cursor", "count")
 	read("/v1/semaphores/{name}/overview", reads, getOverview, "count")
 
-	// The list of nodes has its own limiter. Operators need it most when there is no leader, and the other reads then
-	// fill their limiter while they wait for one.
-	read("/v1/nodes", newLimiter(maxConcurrentReads), listNodes)
+	// These reads need no backend, and have their own limiter. Operators need them most when there is no leader, and the
+	// other reads then fill their limiter while they wait for one.
+	localReads := newLimiter(maxConcurrentReads)
+	read("/v1/nodes", localReads, listNodes)
+	read("/v1/semaphores/{name}/history", localReads, s.getHistory)
 
 	mux.HandleFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/yaml")

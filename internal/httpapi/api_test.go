@@ -95,7 +95,7 @@ func newUnconnectedFixture(t *testing.T, acl string, options ...func(*Config)) *
 	for _, option := range options {
 		option(&apiConfig)
 	}
-	go apiConfig.Monitor.ServeScrapes(t.Context(), f)
+	go apiConfig.Monitor.ReadBackend(t.Context(), f, nil)
 
 	s := New(apiConfig)
 	f.commands = server.New(f, cfg)

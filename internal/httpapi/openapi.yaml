@@ -712,7 +712,7 @@ components:
         time_ms: {type: integer, format: int64, description: "Unix time."}
         type: {type: string, description: "expired, released (by force), created, resized, group_changed, paused (also for a resume) or deleted."}
         user: {type: string, description: "Who sent the command."}
-        group: {type: string, description: "The holder's group, or the group that was changed or paused, which can be the empty one."}
+        group: {type: string, description: "The holder's group, or the group that was changed or paused, which can be the empty one. Events about a group need the permission for SEM.GROUPS."}
         holder: {type: string, description: "This and the next fields describe the grant that has ended. They need the permission for SEM.HOLDERS."}
         label: {type: string}
         token: {type: integer, format: int64}

@@ -265,6 +265,28 @@ func getOverview(r *request) response {
 	return okResponse(result)
 }
 
+func (s *Server) getHistory(r *request) response {
+	if err := r.session.Authorize("SEM.INFO", r.key()); err != nil {
+		return errorResponse(err)
+	}
+	history := s.cfg.Monitor.History(r.key())
+
+	// An event must not reveal what the user could not have read from a listing.
+	permissions := r.permissions(r.key())
+	if !slices.Contains(permissions, "sem.holders") {
+		for i, e := range history.Events {
+			if e.Holder != "" {
+				history.Events[i] = wire.Event{TimeMS: e.TimeMS, Type: e.Type, User: e.User}
+			}
+		}
+	}
+	if !slices.Contains(permissions, "sem.groups") {
+		aboutGroup := func(e wire.Event) bool { return e.Group != nil && e.Holder == "" }
+		history.Events = slices.DeleteFunc(history.Events, aboutGroup)
+	}
+	return okResponse(history)
+}
+
 type nodeList struct {
 	Quorum bool        `json:"quorum"`
 	Nodes  []wire.Node `json:"nodes"`

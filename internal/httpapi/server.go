@@ -44,7 +44,7 @@ type Config struct {
 	Ready func() error
 	// Metrics has the server's own metrics. Anyone may gather them, so that must not use the backend.
 	Metrics prometheus.Gatherer
-	// Monitor has the metrics per semaphore.
+	// Monitor has the metrics and the history of each semaphore.
 	Monitor *monitor.Monitor
 	// Buffers limits the memory of unread responses and of large, unfinished request bodies.
 	Buffers *budget.Budget

@@ -29,6 +29,10 @@ func (m *Monitor) Replied(client semaphore.Client, request semaphore.Request, re
 	case semaphore.Release:
 		if reply.Value == semaphore.Number(1) {
 			m.logRelease(client, r, reply.Released)
+			if r.Force && m.history.infers {
+				grant := semaphore.Expiry{Holder: r.Holder, Token: reply.Released.Token, Label: reply.Released.Label}
+				m.rememberChange(time.Now(), &semaphore.Change{Kind: semaphore.ChangeReleased, Key: r.Key, User: client.User, Grant: grant})
+			}
 		}
 
 	case semaphore.Delete:
@@ -142,6 +146,10 @@ func (m *Monitor) Restored(client semaphore.Client, backup backupfile.Summary, f
 
 // Expired records that a lease has expired. It does not block.
 func (m *Monitor) Expired(expiry semaphore.Expiry) {
+	if m.history.infers {
+		m.rememberExpiry(time.Now(), expiry)
+	}
+
 	message := "lease expired"
 	if expiry.Deleted {
 		message = "lease deleted"

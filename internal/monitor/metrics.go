@@ -30,7 +30,7 @@ type series struct {
 	waits     prometheus.Histogram // time in the queue
 	queueFull atomic.Int64         // requests that got QUEUEFULL
 
-	// Only Monitor.ServeScrapes uses these fields.
+	// Only Monitor.ReadBackend uses these fields.
 	info       *semaphore.Info // nil until the first observe
 	observedAt time.Time       // when info was read
 	activeAt   time.Time       // the last observedAt at which the semaphore was busy; zero if it never was

@@ -42,7 +42,7 @@ func run(t *testing.T, cfg Config, test func(f *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, cfg)
-		go f.ServeScrapes(t.Context(), f.backend)
+		go f.ReadBackend(t.Context(), f.backend, nil)
 		test(f)
 	})
 }
@@ -220,7 +220,7 @@ func TestScrapeAsksOnlyForWhatItNeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, DefaultConfig())
 		backend := recordingBackend{f.backend, map[string]int{}}
-		go f.ServeScrapes(t.Context(), backend)
+		go f.ReadBackend(t.Context(), backend, nil)
 		f.create("a", "b", "c")
 		f.hold("a")
 
@@ -247,7 +247,7 @@ func (b stuckBackend) Do([]semaphore.Request) []semaphore.Reply {
 func TestScrapeReturnsWhileTheBackendIsStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, DefaultConfig())
-		go f.ServeScrapes(t.Context(), stuckBackend{done: t.Context().Done()})
+		go f.ReadBackend(t.Context(), stuckBackend{done: t.Context().Done()}, nil)
 		for range 2 {
 			f.wantScrape(0, "scrape_success 0", "dropped_total 0")
 		}
@@ -270,7 +270,7 @@ func (b failingBackend) Do(requests []semaphore.Request) []semaphore.Reply {
 func TestScrapeFailsIfOneSemaphoreCannotBeRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, DefaultConfig())
-		go f.ServeScrapes(t.Context(), failingBackend{f.backend})
+		go f.ReadBackend(t.Context(), failingBackend{f.backend}, nil)
 		f.create("s", "broken")
 
 		f.wantScrape(1, `capacity{semaphore="s"} 3`, "scrape_success 0")

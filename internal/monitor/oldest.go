@@ -70,7 +70,7 @@ func (s *oldestSearch) advance(replies []semaphore.Reply, now time.Time) (time.D
 }
 
 // readOldestGrants sets oldestGrant in the samples. After an error, it is 0 in some of them.
-func readOldestGrants(backend semaphore.Backend, samples []sample) error {
+func readOldestGrants(backend Reader, samples []sample) error {
 	var requests []semaphore.Request
 	counts := make([]int, len(samples)) // of each sample's requests
 	for i, s := range samples {

@@ -53,7 +53,7 @@ func (m *Monitor) Scrape() Snapshot {
 		return Snapshot{}
 	}
 
-	// The read runs in ServeScrapes, because Backend.Do cannot be canceled.
+	// The read runs in ReadBackend, because Backend.Do cannot be canceled.
 	read := m.nextRead.Load()
 	select {
 	case read.wanted <- struct{}{}:
@@ -68,30 +68,71 @@ func (m *Monitor) Scrape() Snapshot {
 	}
 }
 
-// ServeScrapes reads the backend whenever a scrape waits, with a pause after each read. It returns when ctx ends.
-func (m *Monitor) ServeScrapes(ctx context.Context, backend semaphore.Backend) {
+// Reader answers requests that only read. A semaphore.Backend is one.
+type Reader interface {
+	Do(requests []semaphore.Request) []semaphore.Reply
+}
+
+// ReadBackend reads the backend whenever a scrape waits, with a pause after each read. It also takes the history's samples
+// from sampled, which gets only Inspect and Scan requests, and may be stale. It returns when ctx ends.
+func (m *Monitor) ReadBackend(ctx context.Context, backend, sampled Reader) {
+	sampleDue := m.nextSample()
 	for {
 		read := m.nextRead.Load()
 		select {
 		case <-ctx.Done():
 			return
+
+		case <-sampleDue:
+			m.sample(sampled)
+			sampleDue = m.nextSample()
+
 		case <-read.wanted:
-		}
+			read.snapshot = m.read(backend)
+			m.nextRead.Store(newSharedRead())
+			close(read.done)
 
-		read.snapshot = m.read(backend)
-		m.nextRead.Store(newSharedRead())
-		close(read.done)
-
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(readPause):
+			select {
+			case <-ctx.Done():
+			case <-time.After(readPause):
+			}
 		}
 	}
 }
 
-// read updates the selection, and reads the selected semaphores.
-func (m *Monitor) read(backend semaphore.Backend) Snapshot {
+// nextSample returns a channel that receives when the history's next slot has begun, or nil without a history.
+func (m *Monitor) nextSample() <-chan time.Time {
+	if !m.keepsHistory() {
+		return nil
+	}
+	// The margin keeps a wall clock that is being slowed down from putting two samples into one slot.
+	const margin = 10 * time.Millisecond
+	slot := time.UnixMilli(m.history.slotOf(time.Now()))
+	return time.After(time.Until(slot.Add(m.history.interval + margin)))
+}
+
+// sample adds the selected semaphores to the history. A server that is not ready leaves a gap, because what it could
+// read may be long out of date.
+func (m *Monitor) sample(backend Reader) {
+	if m.ready() != nil {
+		return
+	}
+	for _, s := range m.observe(backend).samples {
+		m.history.addSample(s.series.key, s.info, s.series.observedAt)
+	}
+}
+
+// read returns all that a scrape needs.
+func (m *Monitor) read(backend Reader) Snapshot {
+	result := m.observe(backend)
+	if err := readOldestGrants(backend, result.samples); err != nil {
+		result.complete = false
+	}
+	return result
+}
+
+// observe updates the selection, and inspects the selected semaphores.
+func (m *Monitor) observe(backend Reader) Snapshot {
 	skipped, err := m.selection.discover(backend)
 	if err != nil {
 		return Snapshot{}
@@ -104,6 +145,7 @@ func (m *Monitor) read(backend semaphore.Backend) Snapshot {
 		s := m.selection.find(keys[i])
 		switch {
 		case errors.Is(reply.Err, semaphore.ErrNoSemaphore):
+			m.history.noteMissing(s.key, now)
 			m.selection.remove(s)
 		case reply.Err != nil:
 			result.complete = false
@@ -122,14 +164,11 @@ func (m *Monitor) read(backend semaphore.Backend) Snapshot {
 			result.samples = append(result.samples, sample{series: s, info: s.info})
 		}
 	}
-	if err := readOldestGrants(backend, result.samples); err != nil {
-		result.complete = false
-	}
 	return result
 }
 
 // inspect returns the reply to an Inspect for each key.
-func inspect(backend semaphore.Backend, keys []string) []semaphore.Reply {
+func inspect(backend Reader, keys []string) []semaphore.Reply {
 	requests := make([]semaphore.Request, len(keys))
 	for i, key := range keys {
 		requests[i] = semaphore.Inspect{Key: key}
@@ -137,7 +176,7 @@ func inspect(backend semaphore.Backend, keys []string) []semaphore.Reply {
 	return doInBatches(backend, requests)
 }
 
-func doInBatches(backend semaphore.Backend, requests []semaphore.Request) []semaphore.Reply {
+func doInBatches(backend Reader, requests []semaphore.Request) []semaphore.Reply {
 	var replies []semaphore.Reply
 	for batch := range slices.Chunk(requests, readBatch) {
 		replies = append(replies, backend.Do(batch)...)

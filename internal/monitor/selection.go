@@ -13,7 +13,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Limits of the work of one scrape. The next one continues.
+// Limits of the work of one scrape or round of samples. The next one continues.
 const (
 	scanPage   = 500  // keys per Scan
 	scanBudget = 5000 // keys after which the scan stops
@@ -34,10 +34,12 @@ const (
 // Once the selection is full, a busy semaphore replaces the one that has been idle longest, as in an LRU cache. A busy
 // semaphore is never replaced, so its series have no gaps.
 //
-// Any goroutine may call find and noteUse. Only Monitor.ServeScrapes may call the other methods.
+// Any goroutine may call find, matches and noteUse. Only Monitor.ReadBackend may call the other methods.
 type selection struct {
 	patterns []*glob.Glob // if empty, every key matches
 	limit    int          // the maximum length of list
+
+	onRemove func(key string) // called for each semaphore that leaves the selection
 
 	// Invariant: list and byKey have the same elements.
 	list  []*series // in the order of discovery
@@ -56,8 +58,8 @@ type selection struct {
 	replacements int       // since periodStart
 }
 
-func newSelection(cfg Config) *selection {
-	s := &selection{limit: cfg.Limit, used: make(chan string, maxUsed)}
+func newSelection(cfg Config, onRemove func(key string)) *selection {
+	s := &selection{limit: cfg.Limit, onRemove: onRemove, used: make(chan string, maxUsed)}
 	for _, p := range cfg.Patterns {
 		s.patterns = append(s.patterns, glob.Compile(p))
 	}
@@ -88,9 +90,11 @@ func (s *selection) noteUse(key string) {
 
 // isMissing reports whether a semaphore matches a pattern, but is not selected.
 func (s *selection) isMissing(key string) bool {
-	if s.find(key) != nil {
-		return false
-	}
+	return s.find(key) == nil && s.matches(key)
+}
+
+// matches reports whether a key matches a pattern.
+func (s *selection) matches(key string) bool {
 	if len(s.patterns) == 0 {
 		return true
 	}
@@ -99,7 +103,7 @@ func (s *selection) isMissing(key string) bool {
 
 // discover continues the pass over all keys, and selects those that match and fit. It returns those that match but do
 // not fit.
-func (s *selection) discover(backend semaphore.Backend) (skipped []string, err error) {
+func (s *selection) discover(backend Reader) (skipped []string, err error) {
 	scanned := 0
 	for scanned < scanBudget && len(skipped) < maxSkipped {
 		scan := semaphore.Scan{Cursor: s.cursor, Count: scanPage}
@@ -141,7 +145,7 @@ func (s *selection) discover(backend semaphore.Backend) (skipped []string, err e
 
 // replaceIdle looks for busy semaphores among the skipped and the recently used ones, and selects them instead of idle
 // ones. All selected semaphores must have been observed at the time now.
-func (s *selection) replaceIdle(backend semaphore.Backend, skipped []string, now time.Time) {
+func (s *selection) replaceIdle(backend Reader, skipped []string, now time.Time) {
 	if now.Sub(s.periodStart) >= replacementPeriod {
 		s.periodStart = now
 		s.replacements = 0
@@ -182,7 +186,7 @@ func (s *selection) idleLongestFirst(now time.Time) []*series {
 }
 
 // findBusy inspects the skipped and the used semaphores, and returns those that are busy, the busiest first.
-func (s *selection) findBusy(backend semaphore.Backend, skipped []string, used map[string]bool) []*semaphore.Info {
+func (s *selection) findBusy(backend Reader, skipped []string, used map[string]bool) []*semaphore.Info {
 	// A key can be in both, and the scan may have selected a used one in the meantime.
 	keys := slices.AppendSeq(slices.Clone(skipped), maps.Keys(used))
 	slices.Sort(keys)
@@ -234,4 +238,5 @@ func (s *selection) add(key string) *series {
 func (s *selection) remove(removed *series) {
 	s.list = slices.DeleteFunc(s.list, func(other *series) bool { return other == removed })
 	s.byKey.Delete(removed.key)
+	s.onRemove(removed.key)
 }

@@ -137,7 +137,7 @@ func (b sparseBackend) Do(requests []semaphore.Request) []semaphore.Reply {
 func TestEmptyPagesDoNotDelayDiscovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, DefaultConfig())
-		go f.ServeScrapes(t.Context(), sparseBackend{f.backend})
+		go f.ReadBackend(t.Context(), sparseBackend{f.backend}, nil)
 		f.create("s")
 
 		f.wantScrape(1)

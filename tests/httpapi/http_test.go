@@ -183,6 +183,7 @@ func checkOpenAPI(t *testing.T, n *testserver.Node, inMode func(*apiClient)) {
 	c.want(`POST /semaphores/s/release {"holder":"h"}`, 200, `"released":true`)
 	c.want(`POST /semaphores/s/renew {"holder":"h"}`, 410, "NOTHELD")
 	c.want(`POST /semaphores/s/resize {"capacity":8}`, 200, `"capacity":8`)
+	c.want(`GET /semaphores/s/history`, 200, `"interval_ms":[13]0000,`)
 	inMode(c)
 	c.want(`DELETE /semaphores/s`, 409, "INUSE")
 	c.want(`DELETE /semaphores/s?force=true`, 200, `"deleted":true`)

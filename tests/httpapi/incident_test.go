@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
@@ -110,4 +112,72 @@ func TestWhoAmIHasTheGrafanaURL(t *testing.T) {
 	t.Parallel()
 	c := newAPIClient(t, testserver.Start(t, "--grafana-url", "https://grafana.example.com/d/semserver"))
 	c.want("GET /whoami", 200, `"grafana_url":"https://grafana.example.com/d/semserver"`)
+}
+
+func TestEveryNodeKnowsTheSameEvents(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 3, "--history-interval", "1s")
+	cluster.Nodes[0].Dial().MustDo("SEM.CREATE", "s", 2)
+	cluster.Nodes[1].Dial().MustDo("SEM.RESIZE", "s", 3, "MAXHOLD", 3_600_000)
+	conn := cluster.Nodes[2].Dial()
+	conn.MustDo("SEM.GROUP", "s", "acme", "LIMIT", 1)
+	conn.Acquire("s", "HOLDER", "stuck", "LABEL", "nightly", "GROUP", "acme")
+	conn.MustDo("SEM.RELEASE", "s", "stuck", "FORCE")
+	conn.MustDo("SEM.PAUSE", "s", 600_000, "GROUP", "acme")
+	conn.Acquire("s", "HOLDER", "crashed", "LEASE", 1)
+
+	const events = `"events":\[` +
+		`.*"created","user":"default","changes":\[\{"setting":"capacity","from":-1,"to":2\}\]` +
+		`.*"resized".*"capacity","from":2,"to":3.*"max_hold_ms","from":-1,"to":3600000` +
+		`.*"group_changed","user":"default","group":"acme".*"limit","from":-1,"to":1` +
+		`.*"released","user":"default","group":"acme","holder":"stuck","label":"nightly"` +
+		`.*"paused","user":"default","group":"acme","paused_ms":600000` +
+		`.*"expired","holder":"crashed".*"all_events":true`
+	var first string
+	for _, n := range cluster.Nodes {
+		c := newAPIClient(t, n)
+		c.await("/semaphores/s/history", `"recording":"on".*`+events)
+		got := c.want("GET /semaphores/s/history", 200, events)[0]
+		first = cmp.Or(first, got)
+		if got != first {
+			t.Errorf("node %v has %s, but another has %s", n, got, first)
+		}
+	}
+
+	// The history outlives both the semaphore and the quorum.
+	conn.MustDo("SEM.DELETE", "s")
+	c := newAPIClient(t, cluster.Nodes[0])
+	c.await("/semaphores/s/history", `"deleted"`)
+	cluster.Nodes[1:].Kill()
+	c.want("GET /semaphores/s/history", 200, `"capacity":3,.*"deleted","user":"default"`)
+}
+
+func TestSamplingWritesNothingToTheLog(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t, "--history-interval", "1s")
+	n.Dial().MustDo("SEM.CREATE", "s", 2)
+	before := n.MustRaft().Applied
+
+	newAPIClient(t, n).await("/semaphores/s/history", `"grants_per_second":0`)
+	if after := n.MustRaft().Applied; after != before {
+		t.Errorf("the log has grown from %d to %d entries", before, after)
+	}
+}
+
+func TestRedisModeInfersWhatAnotherServerHasDone(t *testing.T) {
+	t.Parallel()
+	redis := redisd.Run(t)
+	c := newAPIClient(t, testserver.StartRedisMode(t, redis.URL(), "--history-interval", "1s"))
+	other := testserver.StartRedisMode(t, redis.URL()).Dial()
+	other.MustDo("SEM.CREATE", "s", 2)
+	c.await("/semaphores/s/history", `"recording":"on"`)
+
+	other.MustDo("SEM.RESIZE", "s", 3)
+	other.Acquire("s", "LEASE", 1)
+	c.await("/semaphores/s/history", `"resized","changes":\[\{"setting":"capacity","from":2,"to":3`)
+	c.await("/semaphores/s/history", `"expired"`)
+	c.want("GET /semaphores/s/history", 200, `"all_events":false`)
+
+	redis.Kill()
+	c.await("/health", `"ready":false,"reason":"`)
 }

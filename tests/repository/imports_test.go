@@ -72,7 +72,7 @@ var allowedImports = map[string][]string{
 	"internal/transcript":          {"/internal/resp", "/internal/testutil"},
 	"internal/version":             {},
 	"internal/wire":                {"/semaphore"},
-	"internal/monitor":             {"/internal/backupfile", "/internal/glob", "/semaphore", "github.com/prometheus"},
+	"internal/monitor":             {"/internal/backupfile", "/internal/glob", "/internal/wire", "/semaphore", "github.com/prometheus"},
 	"internal/membackend":          {"/fsm", "/semaphore"},
 	"semservertest":                {"/internal/membackend", "/server"},
 	"internal/semtest":             {"/internal/testutil", "/semaphore"},

@@ -1,0 +1,61 @@
+package fsm
+
+import (
+	"strings"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// This file serves a node's history of recent events (package monitor). Nothing in it affects the state.
+
+// report adds a change to the result of the entry. Unlike a reply, it is computed on every node.
+func (s *State) report(change semaphore.Change) {
+	// The texts of a request point into the entry.
+	change.Key = strings.Clone(change.Key)
+	change.User = strings.Clone(change.User)
+	change.Group = strings.Clone(change.Group)
+	s.changes = append(s.changes, change)
+}
+
+// reportSetup reports a change of settings, unless they have stayed the same.
+func (s *State) reportSetup(change semaphore.Change) {
+	if change.Before != change.After {
+		s.report(change)
+	}
+}
+
+func (sem *semState) setup() semaphore.Setup {
+	return semaphore.Setup{Capacity: semaphore.SomeInt(sem.rec.capacity), Settings: sem.rec.settings.Value()}
+}
+
+// groupSetup returns the override of a group, which is zero if the group does not exist.
+func (sem *semState) groupSetup(name string) semaphore.Setup {
+	g := sem.findGroup(name)
+	if g == nil {
+		return semaphore.Setup{}
+	}
+	buckets := semaphore.Settings{Rate: g.throttle.rate.limit, Budget: g.throttle.budget.limit}
+	return semaphore.Setup{Limit: g.limit, Weight: g.weight, Settings: buckets}
+}
+
+// pauseEnd returns when the pause that req concerns ends, or 0 if there is none.
+func (sem *semState) pauseEnd(req *semaphore.Pause) Time {
+	if sem.rec.scheduler == nil {
+		return 0
+	}
+	if !req.HasGroup {
+		return sem.rec.scheduler.throttle.pausedUntil
+	}
+	if g := sem.findGroup(req.Group); g != nil {
+		return g.throttle.pausedUntil
+	}
+	return 0
+}
+
+// findGroup returns a stored group, or nil.
+func (sem *semState) findGroup(name string) *group {
+	if sem.rec.scheduler == nil {
+		return nil
+	}
+	return sem.rec.scheduler.byName.get(name)
+}

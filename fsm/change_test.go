@@ -1,0 +1,70 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+func TestOnlyRequestsThatChangeSomethingAreReported(t *testing.T) {
+	create := semaphore.Create{Key: "k", Capacity: 2, User: "u"}
+	resize := semaphore.Resize{Key: "k", Capacity: 3, User: "u"}
+	setGroup := semaphore.SetGroup{Key: "k", Group: "g", Limit: semaphore.SomeInt(0), User: "u"}
+	pause := semaphore.Pause{Key: "k", Duration: time.Minute, HasGroup: true, User: "u"}
+	resume := semaphore.Pause{Key: "k", HasGroup: true, User: "u"}
+	force := semaphore.Release{Key: "k", Holder: "stuck", Force: true, User: "u"}
+	remove := semaphore.Delete{Key: "k", User: "u"}
+
+	// No replies are wanted, as on a node that the requests did not come through.
+	result := mustApply(t, rewind(New()), entryOf(0,
+		create, create,
+		acquire("stuck", 1, time.Hour, 0), acquire("orderly", 1, time.Hour, 0), release("orderly"),
+		resize, resize, setGroup, setGroup, pause, pause, resume, resume,
+		remove, // rejected
+		force, force, remove, remove,
+	), nil)
+
+	two := semaphore.Setup{Capacity: semaphore.SomeInt(2)}
+	want := []semaphore.Change{
+		{Kind: semaphore.ChangeCreated, After: two},
+		{Kind: semaphore.ChangeResized, Before: two, After: semaphore.Setup{Capacity: semaphore.SomeInt(3)}},
+		{Kind: semaphore.ChangeGroup, Group: "g", HasGroup: true, After: semaphore.Setup{Limit: semaphore.SomeInt(0)}},
+		{Kind: semaphore.ChangePaused, HasGroup: true, Paused: time.Minute},
+		{Kind: semaphore.ChangePaused, HasGroup: true},
+		{Kind: semaphore.ChangeReleased, Grant: semaphore.Expiry{Key: "k", Holder: "stuck", Permits: 1}},
+		{Kind: semaphore.ChangeDeleted},
+	}
+	for i := range want {
+		want[i].Key = "k"
+		want[i].User = "u"
+	}
+	for i := range result.Changes {
+		result.Changes[i].Grant.Token = 0
+	}
+	if !slices.Equal(result.Changes, want) {
+		t.Errorf("got %+v\nwant %+v", result.Changes, want)
+	}
+}
+
+func TestPeekChangesNothing(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, time.Second, 0), acquire("b", 1, time.Second, time.Hour))
+	before := snapshotOf(t, n.s)
+
+	if info := n.s.Peek(semaphore.Inspect{Key: "k"}).Value.(*semaphore.Info); info.InUse != 1 || info.Waiters != 1 {
+		t.Errorf("got %+v, want one holder and one waiter", info)
+	}
+	if page := n.s.Peek(semaphore.Scan{Count: 5}).Value.(*semaphore.KeyPage); !slices.Equal(page.Keys, []string{"k"}) {
+		t.Errorf("got %v, want k", page.Keys)
+	}
+	if err := n.s.Peek(semaphore.Inspect{Key: "other"}).Err; !errors.Is(err, semaphore.ErrNoSemaphore) {
+		t.Errorf("got %v, want NOSEM", err)
+	}
+	if !bytes.Equal(snapshotOf(t, n.s), before) {
+		t.Error("the state has changed")
+	}
+}

@@ -1,0 +1,32 @@
+package httpapi
+
+import (
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/semaphore"
+)
+
+func TestHistoryShowsOnlyWhatTheUserMayRead(t *testing.T) {
+	const summary = "Authorization: Bearer summary:s"
+	f := newFixture(t, users+"user summary on >s ~* +sem.info\n", func(cfg *Config) {
+		cfg.Monitor = monitor.New(monitor.Config{Limit: 10, HistoryInterval: time.Hour}, nil, func() error { return errDraining }, cfg.Logger)
+	})
+	f.api.cfg.Monitor.Applied(time.Now(),
+		[]semaphore.Expiry{{Key: "s", Holder: "job-1", Label: "nightly", Group: "acme"}},
+		[]semaphore.Change{{Kind: semaphore.ChangePaused, Key: "s", Group: "other", HasGroup: true}})
+
+	f.send("GET /v1/semaphores/s/history", view).want(200, "job-1", "nightly", "acme", `"paused"`)
+	f.send("GET /v1/semaphores/s/history", summary).want(200, `"expired"`, "!job-1", "!nightly", "!acme", `!"paused"`)
+	f.send("GET /v1/semaphores/s/history", view).want(200, "job-1")
+	f.send("GET /v1/semaphores/t/history", view).want(403, "NOPERM")
+	f.send("GET /v1/semaphores/s/history", work).want(403, "NOPERM")
+	f.send("GET /v1/semaphores/s/history").want(401)
+}
+
+func TestHealthNeedsALoginButNoPermission(t *testing.T) {
+	f := newFixture(t, users)
+	f.send("GET /v1/health", work).want(200, `"ready":`)
+	f.send("GET /v1/health").want(401)
+}

@@ -1,0 +1,256 @@
+package monitor
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/semserver/semserver/internal/wire"
+	"github.com/semserver/semserver/semaphore"
+)
+
+const testInterval = 10 * time.Second
+
+func historyConfig() Config {
+	cfg := DefaultConfig()
+	cfg.HistoryInterval = testInterval
+	return cfg
+}
+
+// withHistory runs a test that begins halfway between two samples. While down is set, the server is not ready.
+func withHistory(t *testing.T, cfg Config, test func(f *fixture, down *atomic.Bool)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, cfg)
+		var down atomic.Bool
+		f.ready = func() error {
+			if down.Load() {
+				return errors.New("no leader")
+			}
+			return nil
+		}
+		go f.ReadBackend(t.Context(), nil, f.backend) // without a scrape, the first reader is never used
+		time.Sleep(testInterval / 2)
+		test(f, &down)
+	})
+}
+
+// wantJSON checks the JSON form of samples or events, whose times it shows as seconds since the start of the history.
+func (f *fixture) wantJSON(items any, want ...string) {
+	f.t.Helper()
+	encoded, err := json.Marshal(items)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	var objects []map[string]any
+	if err := json.Unmarshal(encoded, &objects); err != nil {
+		f.t.Fatal(err)
+	}
+
+	var got []string
+	for _, object := range objects {
+		seconds := (int64(object["time_ms"].(float64)) - f.history.since.UnixMilli()) / 1000
+		delete(object, "time_ms")
+		got = append(got, fmt.Sprint(seconds, " ", object))
+	}
+	if !slices.Equal(got, want) {
+		f.t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func TestSamplesHaveRatesAndGaps(t *testing.T) {
+	withHistory(t, historyConfig(), func(f *fixture, down *atomic.Bool) {
+		f.do(semaphore.Create{Key: "s", Capacity: 1})
+		time.Sleep(testInterval)
+
+		// One request is granted at once, one after 2 s, and one keeps waiting.
+		f.do(semaphore.Acquire{Key: "s", Holder: "a", Permits: 1, Lease: 2 * time.Second},
+			semaphore.Acquire{Key: "s", Holder: "b", Permits: 1, Lease: time.Hour, Wait: time.Hour},
+			semaphore.Acquire{Key: "s", Holder: "c", Permits: 1, Lease: time.Hour, Wait: time.Hour})
+		time.Sleep(testInterval)
+
+		down.Store(true)
+		time.Sleep(testInterval)
+		down.Store(false)
+		time.Sleep(2 * testInterval)
+
+		f.wantJSON(f.History("s").Samples,
+			"10 map[capacity:1 grants_per_second:<nil> in_use:0 wait_ms:<nil> waiters:0]",
+			"20 map[capacity:1 grants_per_second:0.2 in_use:1 wait_ms:1000 waiters:1]",
+			"40 map[capacity:1 grants_per_second:<nil> in_use:1 wait_ms:<nil> waiters:1]",
+			"50 map[capacity:1 grants_per_second:0 in_use:1 wait_ms:0 waiters:1]")
+
+		time.Sleep(2 * time.Hour)
+		history := f.History("s")
+		age := time.Duration(history.NowMS-history.Samples[0].TimeMS) * time.Millisecond
+		if len(history.Samples) != maxPoints || age != time.Hour-testInterval/2 {
+			t.Errorf("got %d samples for %v, want %d for the last hour", len(history.Samples), age, maxPoints)
+		}
+	})
+}
+
+func TestHistorySaysWhyItIsNotRecording(t *testing.T) {
+	wantRecording := func(f *fixture, key, want string) {
+		t.Helper()
+		if got := f.History(key).Recording; got != want {
+			t.Errorf("%s: got %q, want %q", key, got, want)
+		}
+	}
+	withHistory(t, DefaultConfig(), func(f *fixture, _ *atomic.Bool) { wantRecording(f, "a1", wire.RecordingOff) })
+
+	cfg := Config{Limit: 1, Patterns: []string{"a*"}, HistoryInterval: testInterval}
+	withHistory(t, cfg, func(f *fixture, _ *atomic.Bool) {
+		f.create("a1", "b")
+		wantRecording(f, "a1", wire.RecordingNotFound)
+		time.Sleep(testInterval)
+		wantRecording(f, "a1", wire.RecordingOn)
+		wantRecording(f, "b", wire.RecordingNoMatch)
+
+		f.create("a2")
+		time.Sleep(testInterval)
+		wantRecording(f, "a2", wire.RecordingLimit)
+
+		f.do(semaphore.Acquire{Key: "a2", Holder: "h", Permits: 1})
+		time.Sleep(testInterval)
+		wantRecording(f, "a1", wire.RecordingLimit)
+		wantRecording(f, "a2", wire.RecordingOn)
+	})
+}
+
+func TestFloodOfEventsHidesNoOthers(t *testing.T) {
+	withHistory(t, historyConfig(), func(f *fixture, _ *atomic.Bool) {
+		f.create("quiet", "noisy")
+		time.Sleep(testInterval)
+		f.Applied(time.Now(), []semaphore.Expiry{{Key: "quiet", Holder: "only"}}, nil)
+		f.Applied(time.Now(), nil, []semaphore.Change{{Kind: semaphore.ChangePaused, Key: "noisy"}})
+
+		for i := range 5000 {
+			f.Applied(time.Now(), []semaphore.Expiry{{Key: "noisy", Holder: fmt.Sprint(i)}, {Key: fmt.Sprint("lock", i)}}, nil)
+		}
+
+		f.wantJSON(f.History("quiet").Events, "15 map[holder:only type:expired]")
+		events := f.History("noisy").Events
+		if len(events) != 1+maxEvents || events[0].Type != wire.EventPaused || events[maxEvents].Holder != "4999" {
+			t.Errorf("got %+v, want the pause and the last expirations", events)
+		}
+	})
+}
+
+func TestEventsAreInferredFromSamples(t *testing.T) {
+	cfg := historyConfig()
+	cfg.InferChanges = true
+	withHistory(t, cfg, func(f *fixture, _ *atomic.Bool) {
+		f.create("s")
+		time.Sleep(testInterval)
+
+		// Of three expirations, this server finds one.
+		for _, holder := range []string{"a", "b", "c"} {
+			f.do(semaphore.Acquire{Key: "s", Holder: holder, Permits: 1, Lease: time.Second})
+		}
+		f.Expired(semaphore.Expiry{Key: "s", Holder: "a"})
+		f.do(semaphore.Resize{Key: "s", Capacity: 5, Settings: semaphore.Settings{MaxHold: semaphore.Some(time.Second)}})
+		f.do(semaphore.Pause{Key: "s", Duration: time.Minute})
+		time.Sleep(2 * testInterval)
+
+		f.do(semaphore.Pause{Key: "s"})
+		released := semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{Token: 7, Label: "job"}}
+		f.Replied(semaphore.Client{User: "ann"}, semaphore.Release{Key: "s", Holder: "d", Force: true}, released, 0)
+		time.Sleep(testInterval)
+		f.do(semaphore.Delete{Key: "s"})
+		time.Sleep(2 * testInterval)
+
+		f.wantJSON(f.History("s").Events,
+			"15 map[holder:a type:expired]",
+			"20 map[count:2 type:expired]",
+			"20 map[changes:[map[from:3 setting:capacity to:5] map[from:-1 setting:max_hold_ms to:1000]] type:resized]",
+			"20 map[paused_ms:54990 type:paused]",
+			"35 map[holder:d label:job token:7 type:released user:ann]",
+			"40 map[paused_ms:0 type:paused]",
+			"50 map[type:deleted]")
+	})
+}
+
+func heapInUse() int64 {
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
+// docs/monitoring.md states the limits that this test checks.
+func TestMemoryOfTheHistoryIsBounded(t *testing.T) {
+	const semaphores = 100_000
+	withHistory(t, historyConfig(), func(f *fixture, _ *atomic.Bool) {
+		keys := make([]string, semaphores)
+		for i := range keys {
+			keys[i] = fmt.Sprint("semaphore-", i)
+		}
+		for chunk := range slices.Chunk(keys, semaphore.MaxBatch) {
+			var requests []semaphore.Request
+			for _, key := range chunk {
+				requests = append(requests, semaphore.Create{Key: key, Capacity: 1})
+			}
+			f.do(requests...)
+		}
+		empty := heapInUse()
+		wantAtMost := func(what string, megabytes int64) {
+			t.Helper()
+			used := heapInUse() - empty
+			t.Logf("%s: %.1f MB", what, float64(used)/1e6)
+			if used > megabytes*1e6 {
+				t.Errorf("%s: the history takes %d bytes, want at most %d MB", what, used, megabytes)
+			}
+		}
+
+		// The first sample of a semaphore allocates the room for all.
+		time.Sleep(3 * testInterval)
+		if got := len(f.History(keys[999]).Samples); got != 3 {
+			t.Fatalf("got %d samples, want 3", got)
+		}
+		wantAtMost("samples", 20)
+
+		// Every semaphore has an event. Those that keep their records have as many and as large ones as possible.
+		long := strings.Repeat("x", semaphore.MaxName)
+		grant := semaphore.Expiry{Holder: long, Label: long, Group: long}
+		one := semaphore.SomeInt(1)
+		second := semaphore.Some(time.Second)
+		bucket := semaphore.NewRate(1, time.Second, 1)
+		group := semaphore.Setup{Limit: one, Weight: one, Settings: semaphore.Settings{Rate: bucket, Budget: bucket}}
+		all := semaphore.Setup{Capacity: one, Settings: semaphore.Settings{
+			Lease: second, MaxLease: second, MaxHold: second, Quarantine: second, Idle: second,
+			GroupLimit: one, MaxWaiters: one, Rate: bucket, Budget: bucket,
+		}}
+		for i, key := range keys {
+			grant.Key = key
+			f.Applied(time.Now(), []semaphore.Expiry{grant}, nil)
+			if i >= 1000 && i < semaphores-spareRecords {
+				continue
+			}
+			for range maxEvents + 1 {
+				f.Applied(time.Now(), []semaphore.Expiry{grant}, []semaphore.Change{
+					{Kind: semaphore.ChangeCreated, Key: key, User: long, After: all},
+					{Kind: semaphore.ChangeResized, Key: key, User: long, After: all},
+					{Kind: semaphore.ChangeGroup, Key: key, User: long, Group: long, HasGroup: true, After: group},
+					{Kind: semaphore.ChangePaused, Key: key, User: long, Group: long, HasGroup: true},
+					{Kind: semaphore.ChangeReleased, Key: key, User: long, Grant: grant},
+					{Kind: semaphore.ChangeDeleted, Key: key, User: long},
+				})
+			}
+			if i == 999 {
+				time.Sleep(testInterval) // the deletions have stopped the sampling
+			}
+		}
+		if got := len(f.History(keys[0]).Events); got != 7*maxEvents {
+			t.Fatalf("got %d events, want %d", got, 7*maxEvents)
+		}
+		wantAtMost("samples and events", 70)
+		runtime.KeepAlive(keys)
+	})
+}

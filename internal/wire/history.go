@@ -1,0 +1,108 @@
+package wire
+
+import "github.com/semserver/semserver/semaphore"
+
+// History is what a server remembers of a semaphore. openapi.yaml explains the fields of the types in this file.
+type History struct {
+	Recording  string   `json:"recording"`
+	IntervalMS int64    `json:"interval_ms"`
+	SinceMS    int64    `json:"since_ms"`
+	NowMS      int64    `json:"now_ms"`
+	Samples    []Sample `json:"samples"` // never nil, which JSON would show as null
+	Events     []Event  `json:"events"`  // never nil either
+	AllEvents  bool     `json:"all_events"`
+}
+
+// The values of History.Recording.
+const (
+	RecordingOn       = "on"
+	RecordingOff      = "off"
+	RecordingNoMatch  = "no_match"
+	RecordingLimit    = "limit"
+	RecordingNotFound = "not_found"
+)
+
+// Sample is the state of a semaphore at one time.
+type Sample struct {
+	TimeMS          int64    `json:"time_ms"`
+	Capacity        int64    `json:"capacity"`
+	InUse           int64    `json:"in_use"`
+	Waiters         int64    `json:"waiters"`
+	GrantsPerSecond *float32 `json:"grants_per_second"` // nil if the previous sample is missing
+	WaitMS          *float32 `json:"wait_ms"`           // likewise
+}
+
+// Event is something that has happened to a semaphore.
+type Event struct {
+	TimeMS int64   `json:"time_ms"`
+	Type   string  `json:"type"`
+	User   string  `json:"user,omitempty"`
+	Group  *string `json:"group,omitempty"`
+	EndedGrant
+	Count    int64           `json:"count,omitempty"`
+	PausedMS *int64          `json:"paused_ms,omitempty"`
+	Changes  []SettingChange `json:"changes,omitempty"`
+}
+
+// The values of Event.Type.
+const (
+	EventExpired      = "expired"
+	EventReleased     = "released"
+	EventCreated      = "created"
+	EventResized      = "resized"
+	EventGroupChanged = "group_changed"
+	EventPaused       = "paused"
+	EventDeleted      = "deleted"
+)
+
+// EndedGrant is the part of an Event that SEM.HOLDERS would have shown.
+type EndedGrant struct {
+	Holder  string `json:"holder,omitempty"`
+	Label   string `json:"label,omitempty"`
+	Token   int64  `json:"token,omitempty"`
+	Permits int64  `json:"permits,omitempty"`
+	HeldMS  int64  `json:"held_ms,omitempty"`
+}
+
+// SettingChange is a setting with its old and its new value, either of which can be None.
+type SettingChange struct {
+	Setting string `json:"setting"`
+	From    int64  `json:"from"`
+	To      int64  `json:"to"`
+}
+
+// setup names the values of a semaphore.Setup.
+type setup struct {
+	Capacity int64 `json:"capacity"`
+	Limit    int64 `json:"limit"`
+	Weight   int64 `json:"weight"`
+	Settings
+}
+
+func newSetup(s semaphore.Setup) setup {
+	return setup{
+		Capacity: optional(s.Capacity),
+		Limit:    optional(s.Limit),
+		Weight:   optional(s.Weight),
+		Settings: newSettings(s.Settings),
+	}
+}
+
+func optional(n semaphore.OptionalInt) int64 {
+	if !n.Set {
+		return None
+	}
+	return n.Value
+}
+
+// NewSettingChanges returns the settings that differ.
+func NewSettingChanges(before, after semaphore.Setup) []SettingChange {
+	var changes []SettingChange
+	old := Fields(newSetup(before))
+	for i, field := range Fields(newSetup(after)) {
+		if field.Value != old[i].Value {
+			changes = append(changes, SettingChange{Setting: field.Name, From: old[i].Value.(int64), To: field.Value.(int64)})
+		}
+	}
+	return changes
+}
