@@ -16,6 +16,7 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/semfile"
 )
 
 type acquireOptions struct {
@@ -141,7 +142,7 @@ type requestFlags struct {
 }
 
 func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
-	define(flags, &r.cost, "cost", "", parseAmount, "take an estimated `n` tokens from the budget (default 1)")
+	define(flags, &r.cost, "cost", "", semfile.ParseAmount, "take an estimated `n` tokens from the budget (default 1)")
 	define(flags, &r.wait, "wait", defaultWait, durationAtLeast(0), "maximum `time` in the queue")
 	define(flags, &r.lease, "lease", "", durationAtLeast(client.MinLease),
 		"`time` until the permit expires unless renewed (default: set by the semaphore or server)")

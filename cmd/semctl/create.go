@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/semfile"
 )
 
 type createOptions struct {
@@ -32,7 +33,7 @@ and exits with status 1 if they differ.`,
   semctl create llm 100 --rate 950/1m --budget 1800000/1m`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			capacity, err := parseArg("capacity", args[1], intAtLeast(0))
+			capacity, err := parseArg("capacity", args[1], semfile.ParseCount)
 			if err != nil {
 				return err
 			}
@@ -48,7 +49,7 @@ and exits with status 1 if they differ.`,
 	defineSettings(cmd.Flags(), &opts.create.Settings)
 	opts.buckets.define(cmd.Flags())
 	cmd.Flags().BoolVar(&opts.create.IfAbsent, "if-absent", false, "succeed even if the semaphore exists with other settings")
-	define(cmd.Flags(), &opts.create.MinToken, "min-token", "", intAtLeast(0),
+	define(cmd.Flags(), &opts.create.MinToken, "min-token", "", semfile.ParseMinToken,
 		"raise fencing tokens above `n` (in cluster mode, for all semaphores); cannot be undone")
 	opts.confirm.define(cmd)
 	return cmd

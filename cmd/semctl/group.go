@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/semfile"
 )
 
 type groupOptions struct {
@@ -41,8 +42,8 @@ the semaphore.`,
 		},
 	}
 	flags := cmd.Flags()
-	define(flags, &opts.override.Limit, "limit", "", optional(intAtLeast(0)), "at most `n` permits for this group; 0 stops it")
-	define(flags, &opts.override.Weight, "weight", "", optional(intAtLeast(1)), "give it the share of `n` groups, up to 100")
+	define(flags, &opts.override.Limit, "limit", "", optional(semfile.ParseCount), "at most `n` permits for this group; 0 stops it")
+	define(flags, &opts.override.Weight, "weight", "", optional(semfile.ParseWeight), "give it the share of `n` groups, up to 100")
 	opts.buckets.define(flags)
 	flags.BoolVar(&opts.override.Reset, "reset", false, "remove the previous override")
 	return cmd

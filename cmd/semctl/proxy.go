@@ -22,6 +22,7 @@ import (
 	"github.com/semserver/semserver/client/semhttp"
 	"github.com/semserver/semserver/cmd/semctl/internal/proxy"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
+	"github.com/semserver/semserver/internal/semfile"
 )
 
 const proxyHelp = `Forward HTTP requests to an upstream, each while it holds a permit. All
@@ -127,7 +128,7 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 	define(flags, &config.Headers.Cost, "cost-header", "", parseHeaderName, "`header` with the tokens to take from the budget")
 	flags.StringVar(&opts.group, "group", "", "group `name` of requests without that header")
 	define(flags, &opts.priority, "priority", "", durationAtLeast(0), "head start of requests without that header, as a `time` of up to 24h")
-	define(flags, &opts.cost, "cost", "", parseAmount, "`tokens` to take for requests without that header (default 1)")
+	define(flags, &opts.cost, "cost", "", semfile.ParseAmount, "`tokens` to take for requests without that header (default 1)")
 
 	defineChoice(cmd, &opts.pauseOn429, "pause-on-429",
 		"`scope` to pause if the upstream answers 429 with Retry-After: off, semaphore or group", "off", "semaphore", "group")

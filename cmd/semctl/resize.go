@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/semfile"
 	"github.com/semserver/semserver/internal/wire"
 )
 
@@ -23,13 +24,13 @@ func newResizeCommand(a *app) *cobra.Command {
 		Use:   "resize NAME CAPACITY",
 		Short: "Change the capacity and settings of a semaphore",
 		Long: `Change the capacity and the given settings. The semaphore becomes permanent
-unless you set --idle.
+unless you set --idle. The value 0 switches a setting off.
 
 Shrinking never revokes permits: new grants wait until enough are released.
 Capacity 0 pauses the semaphore and keeps its queue.`,
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			capacity, err := parseArg("capacity", args[1], intAtLeast(0))
+			capacity, err := parseArg("capacity", args[1], semfile.ParseCount)
 			if err != nil {
 				return err
 			}

@@ -1,27 +1,25 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"strings"
-	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/internal/semfile"
 )
 
-// defineSettings adds the flags that create and resize share, apart from bucketFlags.
+// defineSettings adds the flags that create and resize share, apart from bucketFlags. Their names and
+// parsers are those of the keys in a settings file.
 func defineSettings(flags *pflag.FlagSet, s *client.Settings) {
-	parse := optional(durationAtLeast(0))
+	parse := optional(semfile.ParseDuration)
 	define(flags, &s.Lease, "lease", "", parse, "default lease `time`")
 	define(flags, &s.MaxLease, "max-lease", "", parse, "maximum lease `time` that a client may request")
 	define(flags, &s.MaxHold, "max-hold", "", parse, "maximum `time` to hold a permit, including renewals")
 	define(flags, &s.Quarantine, "quarantine", "", parse, "`time` before an expired permit is granted again")
 	define(flags, &s.Idle, "idle", "", parse, "delete the semaphore after this much idle `time`")
-	define(flags, &s.GroupLimit, "group-limit", "", optional(intAtLeast(0)), "at most `n` permits per group; 0 for no limit")
-	define(flags, &s.MaxWaiters, "max-waiters", "", optional(intAtLeast(0)), "at most `n` waiters per group; 0 for no limit")
+	define(flags, &s.GroupLimit, "group-limit", "", optional(semfile.ParseCount), "at most `n` permits per group; 0 for no limit")
+	define(flags, &s.MaxWaiters, "max-waiters", "", optional(semfile.ParseCount), "at most `n` waiters per group; 0 for no limit")
 }
 
 // bucketFlags are the flags for the rate and the budget of a semaphore or a group.
@@ -34,10 +32,10 @@ type bucketFlags struct {
 
 func (b *bucketFlags) define(flags *pflag.FlagSet) {
 	define(flags, &b.rate, "rate", "", optional(parseRate), "at most `n/time` grants, such as 950/1m; 0 for no limit")
-	define(flags, &b.rateBurst, "rate-burst", "", parseAmount, "let --rate save up for `n` grants at once (default 1)")
+	define(flags, &b.rateBurst, "rate-burst", "", semfile.ParseAmount, "let --rate save up for `n` grants at once (default 1)")
 	define(flags, &b.budget, "budget", "", optional(parseRate),
 		"costs of at most `n/time`, such as 1800000/1m; 0 for no limit")
-	define(flags, &b.budgetBurst, "budget-burst", "", parseAmount,
+	define(flags, &b.budgetBurst, "budget-burst", "", semfile.ParseAmount,
 		"let --budget save up `n` tokens (default: a twentieth of it)")
 }
 
@@ -62,33 +60,6 @@ func withBurst(flag string, rate *client.Rate, burst int64) (*client.Rate, error
 }
 
 func parseRate(s string) (client.Rate, error) {
-	if s == "0" {
-		return client.Rate{}, nil
-	}
-	amountText, periodText, found := strings.Cut(s, "/")
-	if !found {
-		return client.Rate{}, errors.New("must be an amount per period, such as 950/1m or 50000/24h, or 0")
-	}
-
-	amount, err := parseAmount(amountText)
-	if err != nil {
-		return client.Rate{}, fmt.Errorf("the amount %w", err)
-	}
-	period, err := durationAtLeast(time.Millisecond)(periodText)
-	if err != nil {
-		return client.Rate{}, fmt.Errorf("the period %w", err)
-	}
-	if period > semaphore.MaxPeriod {
-		return client.Rate{}, fmt.Errorf("the period must be at most %.0fh", semaphore.MaxPeriod.Hours())
-	}
-	return client.Rate{Amount: amount, Period: period}, nil
-}
-
-// parseAmount parses a number of tokens.
-func parseAmount(s string) (int64, error) {
-	n, err := intAtLeast(1)(s)
-	if err != nil || n > semaphore.MaxAmount {
-		return 0, fmt.Errorf("must be an integer from 1 to %d", int64(semaphore.MaxAmount))
-	}
-	return n, nil
+	amount, period, err := semfile.ParseRate(s)
+	return client.Rate{Amount: amount, Period: period}, err
 }

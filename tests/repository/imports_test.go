@@ -50,7 +50,7 @@ var allowedImports = map[string][]string{
 		"github.com/KimMachineGun/automemlimit", "github.com/dustin/go-humanize",
 	},
 	"cmd/semctl": {
-		"/client", "/client/semhttp", "/cmd/semctl/internal/bench", "/cmd/semctl/internal/proxy", "/cmd/semctl/internal/run", "/cmd/semctl/internal/termtext", "/cmd/semctl/internal/top", "/internal/flagonce", "/internal/resp", "/internal/version", "/internal/wire", "/semaphore",
+		"/client", "/client/semhttp", "/cmd/semctl/internal/bench", "/cmd/semctl/internal/proxy", "/cmd/semctl/internal/run", "/cmd/semctl/internal/termtext", "/cmd/semctl/internal/top", "/internal/flagonce", "/internal/resp", "/internal/semfile", "/internal/version", "/internal/wire", "/semaphore",
 		"github.com/spf13", "github.com/charmbracelet/x/term", "github.com/muesli/cancelreader", "golang.org/x/sys",
 	},
 	"cmd/semctl/internal/run":      {"/client", "/cmd/semctl/internal/termtext", "/internal/resp", "/internal/wire", "github.com/charmbracelet/x/ansi", "golang.org/x/sys"},
