@@ -74,6 +74,11 @@ type CreateOptions struct {
 
 // Create creates a semaphore. It returns ErrConflict if one exists with different settings.
 func (c *Client) Create(ctx context.Context, name string, capacity int64, options CreateOptions) error {
+	_, err := query[string](ctx, c, idempotent, createArgs(name, capacity, options)...)
+	return err
+}
+
+func createArgs(name string, capacity int64, options CreateOptions) []any {
 	args := options.appendTo("SEM.CREATE", name, capacity)
 	if options.MinToken != 0 {
 		args = append(args, "MINTOKEN", options.MinToken)
@@ -81,8 +86,7 @@ func (c *Client) Create(ctx context.Context, name string, capacity int64, option
 	if options.IfAbsent {
 		args = append(args, "IFABSENT")
 	}
-	_, err := query[string](ctx, c, idempotent, args...)
-	return err
+	return args
 }
 
 // Usage counts the permits of a semaphore.
@@ -110,6 +114,11 @@ type GroupOverride struct {
 
 // SetGroup gives a group its own limit, weight, rate or budget. It requires cluster mode.
 func (c *Client) SetGroup(ctx context.Context, name, group string, override GroupOverride) error {
+	_, err := query[string](ctx, c, idempotent, groupArgs(name, group, override)...)
+	return err
+}
+
+func groupArgs(name, group string, override GroupOverride) []any {
 	args := appendInt([]any{"SEM.GROUP", name, group}, "LIMIT", override.Limit)
 	args = appendInt(args, "WEIGHT", override.Weight)
 	args = appendRate(args, "RATE", override.Rate)
@@ -117,8 +126,7 @@ func (c *Client) SetGroup(ctx context.Context, name, group string, override Grou
 	if override.Reset {
 		args = append(args, "RESET")
 	}
-	_, err := query[string](ctx, c, idempotent, args...)
-	return err
+	return args
 }
 
 // Pause stops all grants for d, and keeps the queue. It returns the time until the pause ends. It

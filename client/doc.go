@@ -35,6 +35,7 @@
 //	connection.go   pipelines commands on one socket, and checks its health
 //	failover.go     replaces a failed connection, and declares outages
 //	command.go      retries all commands other than SEM.ACQUIRE
+//	transaction.go  sends changes of settings between MULTI and EXEC
 //	waits.go        sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL
 //	acquire.go      turns the outcome of a wait into a permit, or undoes a failed wait
 //	failopen.go     applies the limit and the delay of FailOpen
