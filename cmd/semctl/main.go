@@ -12,6 +12,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
+	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/internal/version"
 )
 
@@ -81,6 +82,8 @@ like SEMCTL_TLS_CA for --tls-ca. Durations need a unit: 300ms, 5s, 1h30m.`,
 		newDeleteCommand(a),
 		newBackupCommand(a),
 		newRestoreCommand(a),
+		newExportCommand(a),
+		newApplyCommand(a),
 		newNodeCommand(a),
 	)
 	root.AddCommand(newBenchCommand(a), newWatchdogCommand())
@@ -118,6 +121,20 @@ type runFunc func(ctx context.Context, c *client.Client, out *printer) error
 
 // withClient calls body with a new client, and gives its error an exit status.
 func (a *app) withClient(cmd *cobra.Command, body runFunc) error {
+	return a.connect(cmd, func(ctx context.Context, c *client.Client, _ client.Config) error {
+		return body(ctx, c, &a.out)
+	})
+}
+
+// withSettings is like withClient, for the commands that work with a settings file.
+func (a *app) withSettings(cmd *cobra.Command, body func(context.Context, *settings.Server, *printer) error) error {
+	return a.connect(cmd, func(ctx context.Context, c *client.Client, cfg client.Config) error {
+		return body(ctx, settings.NewServer(c, cfg), &a.out)
+	})
+}
+
+// connect implements withClient, and also passes the client's configuration to body.
+func (a *app) connect(cmd *cobra.Command, body func(context.Context, *client.Client, client.Config) error) error {
 	cfg, err := a.connection.config()
 	if err != nil {
 		return err
@@ -134,7 +151,7 @@ func (a *app) withClient(cmd *cobra.Command, body runFunc) error {
 
 	ctx, stop := signalContext(cmd.Context())
 	defer stop()
-	return withStatus(body(ctx, c, &a.out))
+	return withStatus(body(ctx, c, cfg))
 }
 
 // withSemaphore is like withClient, and prefixes errors with the name of a semaphore.

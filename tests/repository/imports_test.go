@@ -50,11 +50,12 @@ var allowedImports = map[string][]string{
 		"github.com/KimMachineGun/automemlimit", "github.com/dustin/go-humanize",
 	},
 	"cmd/semctl": {
-		"/client", "/client/semhttp", "/cmd/semctl/internal/bench", "/cmd/semctl/internal/proxy", "/cmd/semctl/internal/run", "/cmd/semctl/internal/termtext", "/cmd/semctl/internal/top", "/internal/flagonce", "/internal/resp", "/internal/semfile", "/internal/version", "/internal/wire", "/semaphore",
+		"/client", "/client/semhttp", "/cmd/semctl/internal/bench", "/cmd/semctl/internal/proxy", "/cmd/semctl/internal/run", "/cmd/semctl/internal/settings", "/cmd/semctl/internal/termtext", "/cmd/semctl/internal/top", "/internal/flagonce", "/internal/resp", "/internal/semfile", "/internal/version", "/internal/wire", "/semaphore",
 		"github.com/spf13", "github.com/charmbracelet/x/term", "github.com/muesli/cancelreader", "golang.org/x/sys",
 	},
 	"cmd/semctl/internal/run":      {"/client", "/cmd/semctl/internal/termtext", "/internal/resp", "/internal/wire", "github.com/charmbracelet/x/ansi", "golang.org/x/sys"},
 	"cmd/semctl/internal/proxy":    {"/client", "/client/semhttp", "/cmd/semctl/internal/run", "/internal/loglimit", "/semaphore", "github.com/prometheus/client_golang"},
+	"cmd/semctl/internal/settings": {"/client", "/internal/semfile", "/semaphore", "golang.org/x/sync"},
 	"cmd/semctl/internal/termtext": {},
 	"cmd/semctl/internal/top":      {"/client", "/cmd/semctl/internal/termtext", "charm.land", "github.com/charmbracelet/x/ansi"},
 	"cmd/semctl/internal/bench":    {"/client", "/internal/resp", "github.com/HdrHistogram"},

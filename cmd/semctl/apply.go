@@ -1,0 +1,208 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/cmd/semctl/internal/settings"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/semfile"
+)
+
+// clockTolerance is how far a token floor can be ahead of the local clock before apply asks for confirmation. Tokens
+// follow the clock in microseconds, so a floor near it changes next to nothing.
+const clockTolerance = time.Hour
+
+type applyOptions struct {
+	file    string
+	entries []semfile.Entry
+	dryRun  bool
+	confirm confirmation
+}
+
+func newApplyCommand(a *app) *cobra.Command {
+	var opts applyOptions
+	cmd := &cobra.Command{
+		Use:   "apply",
+		Short: "Make semaphores match a YAML file",
+		Long: `Create or change the semaphores that a file lists, and print the changes. The
+file has the form that semctl export writes. Holders keep their permits.
+
+A setting that an entry leaves out is switched off. Semaphores and groups that
+the file does not list stay as they are, and token floors only rise.
+
+The server checks all changes before the first is made.`,
+		Example: `  semctl apply -f semaphores.yaml --dry-run
+  semctl export --addr old | semctl apply --addr new -f -`,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if opts.file == "" {
+				return errors.New("--file is required")
+			}
+			if err := opts.readFile(); err != nil {
+				return &exitError{exitUsage, err}
+			}
+			return a.withSettings(cmd, opts.run)
+		},
+	}
+	cmd.Flags().StringVarP(&opts.file, "file", "f", "", "settings `file`, or - for stdin")
+	cmd.Flags().BoolVar(&opts.dryRun, "dry-run", false, "check and print the changes, but do not make them")
+	opts.confirm.define(cmd)
+	return cmd
+}
+
+func (opts *applyOptions) readFile() (err error) {
+	in := os.Stdin
+	if opts.file != "-" {
+		in, err = os.Open(opts.file)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = in.Close() }()
+	}
+
+	opts.entries, err = semfile.Parse(in)
+	if err != nil {
+		return opts.inFile(err)
+	}
+	return nil
+}
+
+// inFile adds the name of the file to an error.
+func (opts *applyOptions) inFile(err error) error {
+	if opts.file == "-" {
+		return fmt.Errorf("stdin: %w", err)
+	}
+	return fmt.Errorf("%s: %w", opts.file, err)
+}
+
+func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out *printer) error {
+	plan, err := server.Plan(ctx, opts.entries)
+	if err != nil {
+		return fmt.Errorf("%w; nothing was changed", opts.inFile(err))
+	}
+	for _, kept := range plan.Kept {
+		logKept(out, kept)
+	}
+
+	report := &applyReport{out: out}
+	if opts.dryRun {
+		for _, update := range plan.Updates {
+			if err := report.print(update.Diff); err != nil {
+				return err
+			}
+		}
+		report.logSummary(plan, true)
+		return nil
+	}
+
+	if plan.MinToken > time.Now().Add(clockTolerance).UnixMicro() {
+		operation := fmt.Sprintf("raise future fencing tokens above %d, which is ahead of the clock", plan.MinToken)
+		if err := opts.confirm.ask(ctx, operation); err != nil {
+			return err
+		}
+	}
+
+	unknown, err := plan.Apply(ctx, report.print)
+	if err != nil {
+		return report.explain(opts.inFile(err), unknown)
+	}
+	report.logSummary(plan, false)
+	return nil
+}
+
+func logKept(out *printer, kept settings.Kept) {
+	groups := make([]termtext.Bytes, len(kept.Groups))
+	for i, group := range kept.Groups {
+		groups[i] = termtext.Bytes(group)
+	}
+
+	names := termtext.Quote(kept.Groups[0])
+	if len(kept.Groups) > 1 {
+		names += fmt.Sprintf(" and %d more", len(kept.Groups)-1)
+	}
+	out.log(object{{"event", "kept"}, {"semaphore", kept.Name}, {"groups", groups}},
+		fmt.Sprintf("%s: keeping group overrides that the file does not list: %s", termtext.Quote(kept.Name), names))
+}
+
+// applyReport prints the changes of apply, and counts them.
+type applyReport struct {
+	out     *printer
+	created int
+	updated int
+}
+
+func (r *applyReport) print(diff settings.Diff) error {
+	action := "update"
+	if diff.Created {
+		action = "create"
+		r.created++
+	} else {
+		r.updated++
+	}
+
+	lines := []string{action + " " + termtext.Quote(diff.Name)}
+	var changes []object
+	for _, v := range diff.Values {
+		lines = append(lines, "  "+formatValueDiff(v, diff.Created))
+		changes = append(changes, valueDiffObject(v))
+	}
+	for _, group := range diff.Groups {
+		lines = append(lines, "  group "+termtext.Quote(group.To.Name))
+		for _, v := range group.Values {
+			lines = append(lines, "    "+formatValueDiff(v, diff.Created))
+			changes = append(changes, append(object{{"group", group.To.Name}}, valueDiffObject(v)...))
+		}
+	}
+	return r.out.print(object{{"semaphore", diff.Name}, {"action", action}, {"changes", changes}}, strings.Join(lines, "\n"))
+}
+
+func formatValueDiff(v settings.ValueDiff, created bool) string {
+	if created {
+		return v.Key + ": " + v.To
+	}
+	return fmt.Sprintf("%s: %s -> %s", v.Key, cmp.Or(v.From, "unset"), cmp.Or(v.To, "unset"))
+}
+
+func valueDiffObject(v settings.ValueDiff) object {
+	orNull := func(text string) any {
+		if text == "" {
+			return nil
+		}
+		return text
+	}
+	return object{{"key", v.Key}, {"from", orNull(v.From)}, {"to", orNull(v.To)}}
+}
+
+func (r *applyReport) logSummary(plan *settings.Plan, dryRun bool) {
+	text := fmt.Sprintf("%d created, %d updated, %d unchanged", r.created, r.updated, plan.Unchanged)
+	if dryRun {
+		text = fmt.Sprintf("dry run: %d to create, %d to update, %d unchanged", r.created, r.updated, plan.Unchanged)
+	}
+	r.out.log(object{
+		{"event", "summary"}, {"dry_run", dryRun}, {"created", r.created}, {"updated", r.updated}, {"unchanged", plan.Unchanged},
+	}, text)
+}
+
+// explain adds to the error of Plan.Apply what has been changed.
+func (r *applyReport) explain(err error, unknown []string) error {
+	for _, name := range unknown {
+		r.out.log(object{{"event", "uncertain"}, {"semaphore", name}}, termtext.Quote(name)+" may or may not have been changed")
+	}
+
+	switch {
+	case len(unknown) > 0:
+		return fmt.Errorf("%w; apply the file again to finish", err)
+	case r.created+r.updated > 0:
+		return fmt.Errorf("%w; only the printed changes were made, apply the file again to finish", err)
+	default:
+		return fmt.Errorf("%w; nothing was changed", err)
+	}
+}

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/cmd/semctl/internal/settings"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/semfile"
+)
+
+type exportOptions struct {
+	pattern    string
+	noMinToken bool
+	drained    bool
+}
+
+func newExportCommand(a *app) *cobra.Command {
+	var opts exportOptions
+	cmd := &cobra.Command{
+		Use:   "export [PATTERN]",
+		Short: "Write the settings of semaphores as YAML",
+		Long: `Write the capacity, the settings, the group overrides and the token floor of
+all semaphores, or of those whose names match a glob pattern. semctl apply
+reads the result. Holders, waiters and pauses are not exported.`,
+		Example: `  semctl export > semaphores.yaml
+  semctl export 'llm-*' --no-min-token`,
+		ValidArgsFunction: a.complete(semaphoreNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if a.out.json {
+				return errors.New("export writes YAML; for JSON, use semctl list --json")
+			}
+			opts.pattern = optionalArg(args, "*")
+			return a.withSettings(cmd, opts.run)
+		},
+	}
+	cmd.Flags().BoolVar(&opts.noMinToken, "no-min-token", false, "leave out the token floors, which keep changing")
+	cmd.Flags().BoolVar(&opts.drained, "drained", false, "exit with status 75 unless all are paused and have no holders")
+	return cmd
+}
+
+func (opts *exportOptions) run(ctx context.Context, server *settings.Server, out *printer) error {
+	// Read everything first. A file that an error has cut short could pass for a complete one.
+	semaphores, err := server.List(ctx, opts.pattern)
+	if err != nil {
+		return err
+	}
+
+	entries := make([]semfile.Entry, len(semaphores))
+	for i, sem := range semaphores {
+		if opts.drained {
+			if err := checkDrained(sem); err != nil {
+				return err
+			}
+		}
+		entries[i] = sem.Entry
+		if opts.noMinToken {
+			entries[i].MinToken = 0
+		}
+	}
+
+	if len(entries) == 0 {
+		out.note("no semaphores")
+	}
+	return semfile.Write(out.stdout, entries)
+}
+
+// checkDrained returns an error if a semaphore has holders, or can get new ones, whose tokens would exceed its floor.
+func checkDrained(sem *settings.Semaphore) error {
+	name := termtext.Quote(sem.Name)
+	if !sem.Paused {
+		return exitErrorf(exitNoPermit, "%s is not paused", name)
+	}
+	if sem.Taken > 0 {
+		return exitErrorf(exitNoPermit, "%s is not drained; permits in use or in quarantine: %d", name, sem.Taken)
+	}
+	return nil
+}

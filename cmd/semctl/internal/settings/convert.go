@@ -1,0 +1,110 @@
+package settings
+
+import (
+	"time"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// entryOf returns the entry for a semaphore, without its groups.
+func entryOf(info client.Info) semfile.Entry {
+	s := info.Settings
+	return semfile.Entry{
+		Name:     info.Name,
+		Capacity: semaphore.SomeInt(info.Capacity),
+		MinToken: info.MinToken,
+		Settings: semaphore.Settings{
+			Lease:      optionalDuration(s.Lease),
+			MaxLease:   optionalDuration(s.MaxLease),
+			MaxHold:    optionalDuration(s.MaxHold),
+			Quarantine: optionalDuration(s.Quarantine),
+			Idle:       optionalDuration(s.Idle),
+			GroupLimit: optionalInt(s.GroupLimit),
+			MaxWaiters: optionalInt(s.MaxWaiters),
+			Rate:       optionalRate(s.Rate),
+			Budget:     optionalRate(s.Budget),
+		},
+	}
+}
+
+// allSettings states every setting, so that a request switches off those that are unset in s.
+func allSettings(s semaphore.Settings) client.Settings {
+	return client.Settings{
+		Lease:      &s.Lease.Value,
+		MaxLease:   &s.MaxLease.Value,
+		MaxHold:    &s.MaxHold.Value,
+		Quarantine: &s.Quarantine.Value,
+		Idle:       &s.Idle.Value,
+		GroupLimit: &s.GroupLimit.Value,
+		MaxWaiters: &s.MaxWaiters.Value,
+		Rate:       clientRate(s.Rate),
+		Budget:     clientRate(s.Budget),
+	}
+}
+
+// groupOf returns the override of a group. It has no values if the group only holds permits, waits or is paused.
+func groupOf(info client.GroupInfo) semfile.Group {
+	g := semfile.Group{
+		Name:   info.Group,
+		Weight: semaphore.SomeInt(info.Weight),
+		Rate:   optionalRate(info.Rate),
+		Budget: optionalRate(info.Budget),
+	}
+	if info.OwnLimit != client.NoLimit {
+		g.Limit = semaphore.SomeInt(info.OwnLimit)
+	}
+	return withoutDefaults(g)
+}
+
+// withoutDefaults unsets the values that have no effect.
+func withoutDefaults(g semfile.Group) semfile.Group {
+	if g.Weight.Value == 1 {
+		g.Weight = semaphore.OptionalInt{}
+	}
+	if g.Rate.Amount == 0 {
+		g.Rate = semaphore.OptionalRate{}
+	}
+	if g.Budget.Amount == 0 {
+		g.Budget = semaphore.OptionalRate{}
+	}
+	return g
+}
+
+// exactOverride returns the request that replaces the override of a group by g.
+func exactOverride(g semfile.Group) client.GroupOverride {
+	override := client.GroupOverride{Reset: true, Rate: clientRate(g.Rate), Budget: clientRate(g.Budget)}
+	if g.Limit.Set {
+		override.Limit = &g.Limit.Value
+	}
+	if g.Weight.Set {
+		override.Weight = &g.Weight.Value
+	}
+	return override
+}
+
+func optionalDuration(d *time.Duration) semaphore.OptionalDuration {
+	if d == nil {
+		return semaphore.OptionalDuration{}
+	}
+	return semaphore.Some(*d)
+}
+
+func optionalInt(n *int64) semaphore.OptionalInt {
+	if n == nil {
+		return semaphore.OptionalInt{}
+	}
+	return semaphore.SomeInt(*n)
+}
+
+func optionalRate(r *client.Rate) semaphore.OptionalRate {
+	if r == nil {
+		return semaphore.OptionalRate{}
+	}
+	return semaphore.OptionalRate{Set: true, Amount: r.Amount, Period: r.Period, Burst: r.Burst}
+}
+
+func clientRate(r semaphore.OptionalRate) *client.Rate {
+	return &client.Rate{Amount: r.Amount, Period: r.Period, Burst: r.Burst}
+}

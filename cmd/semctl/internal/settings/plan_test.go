@@ -1,0 +1,202 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semservertest"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func connect(t *testing.T, addr string) *Server {
+	config := client.Config{Addrs: []string{addr}}
+	c, err := client.New(config)
+	check(t, err)
+	t.Cleanup(func() { _ = c.Close() })
+	return NewServer(c, config)
+}
+
+func entry(name string, capacity int64, groups ...semfile.Group) semfile.Entry {
+	return semfile.Entry{Name: name, Capacity: semaphore.SomeInt(capacity), Groups: groups}
+}
+
+func limited(name string, limit int64) semfile.Group {
+	return semfile.Group{Name: name, Limit: semaphore.SomeInt(limit)}
+}
+
+func plan(t *testing.T, s *Server, entries ...semfile.Entry) *Plan {
+	t.Helper()
+	p, err := s.Plan(t.Context(), entries)
+	check(t, err)
+	return p
+}
+
+func apply(t *testing.T, s *Server, entries ...semfile.Entry) {
+	t.Helper()
+	_, err := plan(t, s, entries...).Apply(t.Context(), func(Diff) error { return nil })
+	check(t, err)
+}
+
+func wantStored(t *testing.T, s *Server, want ...semfile.Entry) {
+	t.Helper()
+	list, err := s.List(t.Context(), "*")
+	check(t, err)
+	if len(list) != len(want) {
+		t.Fatalf("got %d semaphores, want %d", len(list), len(want))
+	}
+	for i, sem := range list {
+		if !reflect.DeepEqual(sem.Entry, want[i]) {
+			t.Fatalf("got  %+v\nwant %+v", sem.Entry, want[i])
+		}
+	}
+}
+
+// The settings are filled by reflection, so this fails for a new one that convert.go lacks.
+func TestEverySettingIsSwitchedOnAndOff(t *testing.T) {
+	t.Parallel()
+	s := connect(t, semservertest.Start(t))
+	full := entry("a", 1)
+	n := int64(0)
+	for _, field := range reflect.ValueOf(&full.Settings).Elem().Fields() {
+		n++
+		switch field := field.Addr().Interface().(type) {
+		case *semaphore.OptionalDuration:
+			*field = semaphore.Some(time.Duration(n) * time.Hour)
+		case *semaphore.OptionalInt:
+			*field = semaphore.SomeInt(n)
+		case *semaphore.OptionalRate:
+			*field = semaphore.NewRate(n, time.Minute, n+1)
+		}
+	}
+
+	for _, want := range []semfile.Entry{full, entry("a", 1), full} {
+		apply(t, s, want)
+		wantStored(t, s, want)
+	}
+}
+
+func TestSeveralPagesTransactionsAndConnections(t *testing.T) {
+	t.Parallel()
+	s := connect(t, semservertest.Start(t))
+	var entries []semfile.Entry
+	var groups []semfile.Group
+	for i := range int64(1100) {
+		name := fmt.Sprintf("%04d", i)
+		groups = append(groups, limited(name, i))
+		entries = append(entries, entry(name, i, groups[i]))
+	}
+	entries[500].Groups = groups
+
+	apply(t, s, entries...)
+
+	wantStored(t, s, entries...)
+	if p := plan(t, s, entries...); p.Unchanged != len(entries) {
+		t.Errorf("%d entries are unchanged, want all", p.Unchanged)
+	}
+}
+
+func TestWaitersGetOnlyWhatTheNewSettingsAllow(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct{ before, after semfile.Entry }{
+		"the capacity rises and the limit falls": {entry("a", 0, limited("g", 3)), entry("a", 3, limited("g", 1))},
+		"the capacity falls and the limit rises": {entry("a", 3, limited("g", 0)), entry("a", 1, limited("g", 3))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := connect(t, semservertest.Start(t))
+			apply(t, s, test.before)
+			for range 3 {
+				// These end when the client is closed.
+				go func() { _, _ = s.client.Acquire(t.Context(), "a", client.Group("g"), client.Wait(time.Minute)) }()
+			}
+			usage := func() [2]int64 {
+				info, err := s.client.Info(t.Context(), "a")
+				check(t, err)
+				return [2]int64{info.Holders, info.Waiters}
+			}
+			testutil.Until(t, "three wait", func() bool { return usage() == [2]int64{0, 3} })
+
+			apply(t, s, test.after)
+
+			if got := usage(); got != [2]int64{1, 2} {
+				t.Errorf("got %d holders and %d waiters, want 1 and 2", got[0], got[1])
+			}
+		})
+	}
+}
+
+func TestNewSemaphoreGrantsNothingBeforeItsLastOverride(t *testing.T) {
+	t.Parallel()
+	s := connect(t, semservertest.Start(t))
+	want := entry("a", 5)
+	for i := range client.MaxChanges {
+		want.Groups = append(want.Groups, limited(fmt.Sprint(i), 0))
+	}
+	first := batch(plan(t, s, want).Updates).transactions()[0]
+
+	check(t, first.run(t.Context(), s.client.Commit))
+
+	if _, err := s.client.Acquire(t.Context(), "a", client.Wait(0)); !errors.Is(err, client.ErrNoPermit) {
+		t.Errorf("got %v, want no permit", err)
+	}
+}
+
+func TestInterruptedApplyReportsWhatItChanged(t *testing.T) {
+	t.Parallel()
+	s := connect(t, semservertest.Start(t))
+	var entries []semfile.Entry
+	for i := range 300 {
+		entries = append(entries, entry(fmt.Sprintf("%03d", i), 1))
+	}
+	ctx, interrupt := context.WithCancel(t.Context())
+
+	var reported []semfile.Entry
+	unknown, err := plan(t, s, entries...).Apply(ctx, func(diff Diff) error {
+		interrupt()
+		reported = append(reported, entry(diff.Name, 1))
+		return nil
+	})
+
+	if !errors.Is(err, context.Canceled) || len(unknown) > 0 || len(reported) == len(entries) {
+		t.Errorf("got %v, %d applied and %d unknown", err, len(reported), len(unknown))
+	}
+	wantStored(t, s, reported...)
+}
+
+func TestLostOutcomeIsReportedAsUnknown(t *testing.T) {
+	t.Parallel()
+	fake := testutil.Serve(t, func(args []string) string {
+		switch args[0] {
+		case "SEM.INFO":
+			return "-NOSEM no such semaphore\r\n"
+		case "EXEC":
+			return "*1\r\n-UNCERTAIN outcome unknown\r\n"
+		default:
+			return "+OK\r\n"
+		}
+	})
+	c, err := client.New(client.Config{Addrs: []string{fake.Addr()}, RetryTimeout: time.Second})
+	check(t, err)
+	defer c.Close()
+	p := plan(t, &Server{client: c}, entry("a", 1))
+
+	unknown, err := p.Apply(t.Context(), func(Diff) error { return errors.New("reported as applied") })
+
+	if !errors.Is(err, client.ErrUncertain) || !slices.Equal(unknown, []string{"a"}) {
+		t.Errorf("got %v, and the unknown semaphores %q", err, unknown)
+	}
+}
