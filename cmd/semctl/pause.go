@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 
 type pauseOptions struct {
 	name     string
+	glob     bool          // name is a pattern
 	duration time.Duration // 0 resumes
 	group    *string       // nil for the whole semaphore; "" is the default group
 }
@@ -24,7 +26,7 @@ func newPauseCommand(a *app) *cobra.Command {
 		Short: "Stop granting permits for a time",
 		Long: `Stop granting permits for a time. Holders keep their permits, and waiters keep
 their positions. A shorter pause does not end a longer one, but 0 resumes.`,
-		Example:           "  semctl pause llm 20s\n  semctl pause llm 1m --group acme",
+		Example:           "  semctl pause llm 20s\n  semctl pause llm 1m --group acme\n  semctl pause --glob '*' 24h",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			duration, err := parseArg("time", args[1], durationAtLeast(0))
@@ -33,31 +35,63 @@ their positions. A shorter pause does not end a longer one, but 0 resumes.`,
 			}
 			opts.name = args[0]
 			opts.duration = duration
+			if opts.glob {
+				return a.withClient(cmd, opts.runGlob)
+			}
 			return a.withSemaphore(cmd, opts.name, opts.run)
 		},
 	}
 	anyText := func(s string) (string, error) { return s, nil }
 	define(cmd.Flags(), &opts.group, "group", "", optional(anyText), "pause only the group with this `name`")
+	cmd.Flags().BoolVar(&opts.glob, "glob", false, "pause all semaphores that match NAME as a glob pattern")
 	return cmd
 }
 
 func (opts *pauseOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	o := object{{"semaphore", opts.name}}
+	return opts.pause(ctx, c, out, opts.name)
+}
+
+func (opts *pauseOptions) runGlob(ctx context.Context, c *client.Client, out *printer) error {
+	matches := 0
+	for name, err := range c.Names(ctx, opts.name) {
+		if err != nil {
+			return err
+		}
+
+		matches++
+		err = opts.pause(ctx, c, out, name)
+		if err != nil && !errors.Is(err, client.ErrNoSemaphore) { // it may have been deleted since the scan
+			return nameError(name, err)
+		}
+	}
+
+	if matches == 0 {
+		return exitErrorf(exitRejected, "no semaphore matches %s", termtext.Quote(opts.name))
+	}
+	return nil
+}
+
+func (opts *pauseOptions) pause(ctx context.Context, c *client.Client, out *printer, name string) error {
+	o := object{{"semaphore", name}}
 	var remaining time.Duration
 	var err error
 	if opts.group == nil {
-		remaining, err = c.Pause(ctx, opts.name, opts.duration)
+		remaining, err = c.Pause(ctx, name, opts.duration)
 	} else {
 		o = append(o, member{"group", *opts.group})
-		remaining, err = c.PauseGroup(ctx, opts.name, *opts.group, opts.duration)
+		remaining, err = c.PauseGroup(ctx, name, *opts.group, opts.duration)
 	}
 	if err != nil {
 		return err
 	}
 
 	o = o.with(wire.Pause{PausedMS: millis(remaining)})
+	text := "paused for " + termtext.FormatDuration(remaining)
 	if remaining == 0 {
-		return out.print(o, "resumed")
+		text = "resumed"
 	}
-	return out.print(o, "paused for "+termtext.FormatDuration(remaining))
+	if opts.glob {
+		text = termtext.Quote(name) + ": " + text
+	}
+	return out.print(o, text)
 }
