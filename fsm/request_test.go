@@ -111,6 +111,9 @@ func TestHandWrittenEncodingsHaveEveryField(t *testing.T) {
 			default:
 				value.SetInt(1)
 			}
+			if field.Name == "User" {
+				request.FieldByName("Force").SetBool(true) // only a forced release has a user
+			}
 			want := request.Interface().(semaphore.Request)
 			if got, err := decodeOne(string(AppendRequest(nil, want))); err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("%T.%s: got %+v, %v, want %+v", want, field.Name, got, err, want)
