@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -20,8 +19,14 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-// backupName is the time layout of the name that a backup gets in a directory. Such names sort by time.
-const backupName = "semserver-20060102T150405Z.backup"
+const (
+	// backupName is the time layout of the name that a backup gets in a directory. Such names sort by time.
+	backupName = "semserver-20060102T150405Z.backup"
+	// tempName is the pattern of the name that a backup has until it is complete.
+	tempName = ".semserver-*.tmp"
+	// abandonedAfter is how long a temporary file must be unchanged until --keep takes it for the rest of a killed run.
+	abandonedAfter = time.Hour
+)
 
 type backupOptions struct {
 	path string // a file, a directory, or "-"
@@ -110,7 +115,7 @@ func (opts *backupOptions) target(now time.Time) (string, error) {
 // crashes, the file is left as it was.
 func writeAtomically(path string, write func(io.Writer) error) error {
 	dir := filepath.Dir(path)
-	temp, err := os.CreateTemp(dir, ".semserver-*.tmp")
+	temp, err := os.CreateTemp(dir, tempName)
 	if failure, ok := errors.AsType[*fs.PathError](err); ok {
 		err = failure.Err // the temporary name would only confuse
 	}
@@ -162,21 +167,41 @@ func deleteOldBackups(path string, keep int64) error {
 		return fmt.Errorf("delete old backups: %w", err)
 	}
 
-	kept := int64(1) // the new backup stays even if a wrong clock has given it the oldest name
-	for _, entry := range slices.Backward(entries) {
-		_, err := time.Parse(backupName, entry.Name())
-		if err != nil || !entry.Type().IsRegular() || entry.Name() == filepath.Base(path) {
-			continue
+	// The new backup stays even if a wrong clock has given it the oldest name.
+	var others []string
+	var obsolete []string
+	for _, entry := range entries {
+		switch {
+		case isBackup(entry) && entry.Name() != filepath.Base(path):
+			others = append(others, entry.Name())
+		case isAbandoned(entry):
+			obsolete = append(obsolete, entry.Name())
 		}
-		if kept < keep {
-			kept++
-			continue
-		}
-		if err := os.Remove(filepath.Join(dir, entry.Name())); err != nil {
+	}
+	excess := max(0, int64(len(others))-(keep-1))
+	obsolete = append(obsolete, others[:excess]...)
+
+	for _, name := range obsolete {
+		err := os.Remove(filepath.Join(dir, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // another run may share the directory
 			return fmt.Errorf("delete old backups: %w", err)
 		}
 	}
 	return nil
+}
+
+func isBackup(entry fs.DirEntry) bool {
+	_, err := time.Parse(backupName, entry.Name())
+	return err == nil && entry.Type().IsRegular()
+}
+
+func isAbandoned(entry fs.DirEntry) bool {
+	isTemporary, _ := filepath.Match(tempName, entry.Name()) // the pattern is valid
+	if !isTemporary {
+		return false
+	}
+	info, err := entry.Info()
+	return err == nil && time.Since(info.ModTime()) > abandonedAfter
 }
 
 // describeBackup returns a phrase such as "3 semaphores with 1 holder".
