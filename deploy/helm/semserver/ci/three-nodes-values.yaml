@@ -1,4 +1,26 @@
 serviceMonitor: {enabled: true}
+prometheusRule: {enabled: true, disabled: [SemserverPermitHeldTooLong]}
+backup: {enabled: true}
+zoneSpread: required
+service:
+  type: LoadBalancer
+  annotations: {networking.gke.io/load-balancer-type: Internal}
+  loadBalancerSourceRanges: [10.0.0.0/8]
+serviceAccount:
+  annotations: {example.com/team: platform}
+networkPolicy:
+  clients:
+    - podSelector: {matchLabels: {app: web}}
+  monitoring:
+    - podSelector: {matchLabels: {app: prometheus}}
 config:
   max-semaphores: 2000000
   cluster-commands: "yes"
+semaphores:
+  - match: "llm-*"
+    capacity: 100
+    lease: 30s
+    budget: 2000000/1m
+    budget-burst: 3000000
+    groups:
+      - {name: acme, limit: 20, weight: 3}

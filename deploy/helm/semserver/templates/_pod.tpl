@@ -1,3 +1,36 @@
+{{/* The part of a pod's spec that the servers share with the pods for backups. */}}
+{{- define "semserver.commonPodSpec" -}}
+serviceAccountName: {{ include "semserver.serviceAccountName" . }}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
+{{- if $value }}
+{{- dict $key $value | toYaml | nindent 0 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "semserver.containerSecurityContext" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The variables with which semctl logs in. The server ignores them. */}}
+{{- define "semserver.semctlEnv" -}}
+{{- if .Values.auth.user }}
+- {name: SEMSERVER_USER, value: {{ quote .Values.auth.user }}}
+{{- end }}
+{{- if or .Values.auth.user (not .Values.auth.acl) }}
+- {name: SEMSERVER_PASSWORD_FILE, value: /secrets/auth/password}
+{{- end }}
+{{- if .Values.tls.existingSecret }}
+- {name: SEMCTL_TLS_CA, value: /secrets/tls/ca.crt}
+{{- end }}
+{{- end }}
+
 {{/* The pod template of both modes. */}}
 {{- define "semserver.pod" -}}
 {{- $peers := printf "%s-peers.%s.svc" (include "semserver.name" .) .Release.Namespace -}}
@@ -5,19 +38,24 @@ metadata:
   labels:
     {{- merge (include "semserver.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 4 }}
   annotations:
-    {{- merge (dict "checksum/config" (toYaml .Values.config | sha256sum)) .Values.podAnnotations | toYaml | nindent 4 }}
+    {{- merge (dict "checksum/config" (include "semserver.config" . | sha256sum)) .Values.podAnnotations | toYaml | nindent 4 }}
 spec:
-  automountServiceAccountToken: false
-  enableServiceLinks: false
-  securityContext:
-    {{- toYaml .Values.podSecurityContext | nindent 4 }}
-  {{- range $key, $value := pick .Values "affinity" "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" "topologySpreadConstraints" }}
-  {{- if $value }}
-  {{- dict $key $value | toYaml | nindent 2 }}
-  {{- end }}
-  {{- end }}
-  {{- if not .Values.affinity }}
+  {{- include "semserver.commonPodSpec" . | nindent 2 }}
+  topologySpreadConstraints:
+    {{- if .Values.topologySpreadConstraints }}
+    {{- toYaml .Values.topologySpreadConstraints | nindent 4 }}
+    {{- else }}
+    - topologyKey: topology.kubernetes.io/zone
+      maxSkew: 1
+      whenUnsatisfiable: {{ eq .Values.zoneSpread "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+      labelSelector:
+        matchLabels:
+          {{- include "semserver.selector" . | nindent 10 }}
+    {{- end }}
   affinity:
+    {{- if .Values.affinity }}
+    {{- toYaml .Values.affinity | nindent 4 }}
+    {{- else }}
     podAntiAffinity:
       preferredDuringSchedulingIgnoredDuringExecution:
         - weight: 100
@@ -26,10 +64,10 @@ spec:
             labelSelector:
               matchLabels:
                 {{- include "semserver.selector" . | nindent 16 }}
-  {{- end }}
+    {{- end }}
   containers:
     - name: semserver
-      image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+      image: {{ include "semserver.image" . }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       args:
         - --config=/etc/semserver/semserver.yaml
@@ -37,6 +75,10 @@ spec:
         - --acl-file=/secrets/auth/users.acl
         {{- else }}
         - --password-file=/secrets/auth/password
+        - --metrics-password-file=/secrets/metrics/password
+        {{- end }}
+        {{- if .Values.auth.oldSecret }}
+        - --old-password-file=/secrets/old-auth/password
         {{- end }}
         {{- if .Values.tls.existingSecret }}
         - --tls-cert=/secrets/tls/tls.crt
@@ -57,13 +99,19 @@ spec:
         - --bootstrap-expect={{ .Values.replicas }}
         - --join={{ $peers }}:7361
         {{- end }}
+        {{- with .Values.recoverSingle }}
+        - --recover-single={{ . }}
+        {{- end }}
       env:
         - name: POD_NAME
           valueFrom:
             fieldRef: {fieldPath: metadata.name}
-        {{- if not .Values.auth.acl }}
-        - {name: SEMSERVER_PASSWORD_FILE, value: /secrets/auth/password}
+        {{- if .Values.tls.existingSecret }}
+        # semctl must use a name that the certificate has.
+        - name: SEMSERVER_ADDR
+          value: {{ empty .Values.redis.url | ternary (print "$(POD_NAME)." $peers) (include "semserver.host" .) }}
         {{- end }}
+        {{- include "semserver.semctlEnv" . | trim | nindent 8 }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -89,10 +137,11 @@ spec:
       resources:
         {{- toYaml .Values.resources | nindent 8 }}
       securityContext:
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities: {drop: [ALL]}
-      {{- $secrets := dict "auth" (include "semserver.secretName" .) "tls" .Values.tls.existingSecret "redis" .Values.redis.existingSecret }}
+        {{- include "semserver.containerSecurityContext" . | nindent 8 }}
+      {{- $secrets := dict "auth" (include "semserver.secretName" .) "old-auth" .Values.auth.oldSecret "tls" .Values.tls.existingSecret "redis" .Values.redis.existingSecret }}
+      {{- if not .Values.auth.acl }}
+      {{- $_ := set $secrets "metrics" (include "semserver.metricsSecretName" .) }}
+      {{- end }}
       {{- if not .Values.redis.url }}
       {{- $_ := set $secrets "peers" (include "semserver.peerSecretName" .) }}
       {{- end }}

@@ -4,4 +4,4 @@ metadata:
   {{- include "semserver.metadata" . | nindent 2 }}
 data:
   semserver.yaml: |
-    {{- toYaml .Values.config | nindent 4 }}
+    {{- include "semserver.config" . | nindent 4 }}

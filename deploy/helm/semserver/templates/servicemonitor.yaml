@@ -13,15 +13,16 @@ spec:
   endpoints:
     - path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
-      authorization:
-        credentials:
-          name: {{ include "semserver.secretName" . }}
-          key: {{ .Values.auth.acl | ternary "metrics-token" "password" }}
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: {{ include "semserver.job" . | quote }}}
+      basicAuth:
+        username: {name: {{ include "semserver.metricsSecretName" . | quote }}, key: username}
+        password: {name: {{ include "semserver.metricsSecretName" . | quote }}, key: password}
       {{- if .Values.tls.existingSecret }}
       port: https
       scheme: https
       {{- $ca := dict "secret" (dict "name" .Values.tls.existingSecret "key" "ca.crt") }}
-      {{- $host := printf "%s.%s.svc" (include "semserver.name" .) .Release.Namespace }}
+      {{- $host := include "semserver.host" . }}
       tlsConfig:
         {{- .Values.serviceMonitor.tlsConfig | default (dict "ca" $ca "serverName" $host) | toYaml | nindent 8 }}
       {{- else }}

@@ -1,7 +1,4 @@
 {{- if not .Values.redis.url }}
-{{- if not (has (int .Values.replicas) (list 1 3 5)) }}
-{{- fail "replicas must be 1, 3 or 5 in cluster mode" }}
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
