@@ -39,6 +39,8 @@ nfpms:
     section: database
     contents:
       - {src: deploy/systemd/semserver.service, dst: /usr/lib/systemd/system/semserver.service}
+      - {src: deploy/systemd/semserver-backup.service, dst: /usr/lib/systemd/system/semserver-backup.service}
+      - {src: deploy/systemd/semserver-backup.timer, dst: /usr/lib/systemd/system/semserver-backup.timer}
       - {src: deploy/systemd/semserver.yaml, dst: /etc/semserver/semserver.yaml, type: config|noreplace}
       - {src: LICENSE, dst: /usr/share/doc/semserver/copyright}
       - {src: .cache/release/man/*, dst: /usr/share/man/man1/}

@@ -6,6 +6,7 @@ data-dir: /var/lib/semserver
 # To serve other machines:
 #listen: 0.0.0.0:7360
 #password-file: /etc/semserver/password
+#metrics-password-file: /etc/semserver/metrics-password
 
 # To form a cluster, set these before the first start:
 #peer-listen: 10.0.0.1:7361

@@ -2,15 +2,17 @@
 # Usage: deb.sh PACKAGE
 #
 # Installs, starts, upgrades and removes a deb. The test runs in private namespaces, on an overlay of the root file
-# system that keeps all changes in memory. No systemd runs there, so start() applies the unit's main settings.
+# system that keeps all changes in memory. No systemd runs there, so launch() applies the unit's main settings.
 set -Eeuo pipefail
 trap 'echo "deb.sh:$LINENO: failed: $BASH_COMMAND" >&2' ERR
 
 unit=/usr/lib/systemd/system/semserver.service
+backup=/usr/lib/systemd/system/semserver-backup
 config=/etc/semserver/semserver.yaml
 enabled=/etc/systemd/system/multi-user.target.wants/semserver.service
+scheduled=/etc/systemd/system/timers.target.wants/semserver-backup.timer
 
-setting() { sed -n "s/^$1=//p" $unit; }
+setting() { sed -n "s/^$2=//p" "$1"; }
 
 enter_sandbox() {
   exec 3<"$0" 4<"$1" # the mount may hide them
@@ -28,31 +30,43 @@ enter_sandbox() {
   exec chroot . env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin bash /run/deb.sh
 }
 
-# start runs ExecStart as User, without capabilities, and with only StateDirectory writable.
-start() {
+# launch UNIT runs ExecStart in the background: as User, without capabilities, and with only StateDirectory writable.
+launch() {
   local user state
-  user=$(setting User) state=/var/lib/$(setting StateDirectory)
-  install -d -o "$user" -g "$user" -m "$(setting StateDirectoryMode)" "$state"
+  user=$(setting "$1" User) state=/var/lib/$(setting "$1" StateDirectory)
+  install -d -o "$user" -g "$user" -m "$(setting "$1" StateDirectoryMode)" "$state"
   # shellcheck disable=SC2016,SC2046 # the inner shell expands $0, and ExecStart is several words
   unshare --mount sh -ec 'mount --bind $0 $0; mount -o remount,bind,ro /; exec "$@"' "$state" \
-    setpriv --reuid "$user" --regid "$user" --init-groups --no-new-privs --bounding-set -all $(setting ExecStart) &
+    setpriv --reuid "$user" --regid "$user" --init-groups --no-new-privs --bounding-set -all $(setting "$1" ExecStart) &
+}
+
+start() {
+  launch $unit
+  server=$!
   semctl --timeout 60s list
 }
 
 stop() {
-  kill $!
-  wait $!
+  kill $server
+  wait $server
 }
 
 test_package() {
   echo '== install'
   dpkg --install /run/semserver.deb
-  warnings=$(systemd-analyze verify --man=no $unit 2>&1)
+  warnings=$(systemd-analyze verify --man=no $unit $backup.service $backup.timer 2>&1)
   [[ $warnings != *semserver* ]]
   [ ! -L $enabled ]
   systemctl enable semserver
   start
   semctl acquire demo --capacity 1 --holder job-1 --lease 1h
+
+  echo '== backup'
+  [ ! -L $scheduled ]
+  systemctl enable semserver-backup.timer
+  [ -L $scheduled ]
+  launch $backup.service
+  wait $!
 
   echo '== upgrade: keeps the configuration, the enabled unit and the permit'
   echo 'max-lease: 2h' >>$config
@@ -70,11 +84,12 @@ test_package() {
   echo '== remove: keeps the configuration and the data'
   files=$(dpkg --listfiles semserver | grep -E 'semserver|semctl')
   dpkg --remove semserver
-  [[ ! -e /usr/bin/semserver && ! -L $enabled && -f $config && -f /var/lib/semserver/node.json ]]
+  [[ ! -e /usr/bin/semserver && ! -L $enabled && ! -L $scheduled && -f $config && -f /var/lib/semserver/node.json ]]
 
-  echo '== purge: leaves no files'
+  echo '== purge: leaves only the backups'
   dpkg --purge semserver
   for file in $files /var/lib/semserver; do [ ! -e "$file" ]; done
+  ls /var/lib/semserver-backup/*.backup
   echo ok
 }
 
