@@ -41,10 +41,10 @@ test-all: redis terminal prometheus ## Run all tests with the race detector, the
 	$(MAKE) clients-setup clients
 
 .PHONY: test-deploy
-test-deploy: build redis ## Validate the Helm chart and the compose file, and run their servers (Linux)
-	@tools/install bwrap ip python3-venv
+test-deploy: build redis prometheus ## Validate the Helm chart and the compose file, run their servers, and follow the runbooks (Linux)
+	@tools/install bwrap ip openssl python3-venv
 	@tools/install-pinned helm kubernetes-validate docker-compose
-	$(GO) test -tags deploy -count=1 ./tests/deploy
+	$(GO) test -tags deploy -count=1 -parallel 8 ./tests/deploy $(ARGS)
 
 .PHONY: test-litellm
 test-litellm: build ## Test the LiteLLM example with four proxies (ARGS='-k outage')

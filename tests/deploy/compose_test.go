@@ -13,6 +13,7 @@ import (
 )
 
 func TestComposeFileFormsCluster(t *testing.T) {
+	t.Parallel()
 	var project struct {
 		Services map[string]struct {
 			Command          []string

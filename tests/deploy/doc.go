@@ -1,6 +1,18 @@
-// Package deploy tests the Helm chart and the compose file without Kubernetes or Docker. Run it with
-// `make test-deploy`.
+// Package deploy tests the Helm chart, the compose file and the runbooks without Kubernetes, Docker or systemd. Run it
+// with `make test-deploy`.
 //
 // Each server runs with its rendered arguments, environment and mounts, on a read-only root and with its own IP
 // address. The tests use private Linux namespaces, so they do not change the machine's network.
+//
+// A drill reads the commands of a runbook from docs/runbooks.md, and runs them in a shell while clients work through
+// one address. In that shell, kubectl, helm, systemctl and journalctl are stand-ins that call back into the test.
+// They know only the commands that the runbooks use.
+//
+//	runbooks_test.go    the drills
+//	load_test.go        their clients, and the address in front of the nodes
+//	shell_test.go       reads the runbooks, and connects the stand-ins
+//	kubernetes_test.go  imitates the StatefulSet controller and the kubelet
+//	kubectl_test.go     the stand-ins for kubectl and helm
+//	systemd_test.go     imitates machines with our package, and their stand-ins
+//	daemon_test.go      restarts and probes a server, for both
 package deploy

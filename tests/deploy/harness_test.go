@@ -11,8 +11,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/testserver"
@@ -21,40 +24,58 @@ import (
 // gateway is the address at which containers reach the test.
 const gateway = "10.0.0.1"
 
-// TestMain restarts the tests in new namespaces, where they have process ID 1.
+const pollInterval = 100 * time.Millisecond
+
+// TestMain restarts the tests in new namespaces, where they have process ID 1. Under the name of a stand-in, the test
+// binary acts as that program instead.
 func TestMain(m *testing.M) {
+	if slices.Contains(standIns, filepath.Base(os.Args[0])) {
+		os.Exit(callStandIn())
+	}
 	if os.Getpid() == 1 {
 		os.Exit(m.Run())
 	}
 	const setup = `mount -t tmpfs run /run
 		ip link set lo up
 		ip link add br0 up address 02:00:00:00:00:01 type bridge
-		ip address add ` + gateway + `/24 dev br0
+		ip address add ` + gateway + `/16 dev br0
 		exec "$@"`
 	args := []string{"unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", setup, "sh"}
 	log.Fatal(syscall.Exec(must(exec.LookPath("unshare")), append(args, os.Args...), os.Environ()))
 }
 
-// container imitates a container of our image.
+// container is a root directory and an IP address.
 type container struct {
 	ip, root string
 	options  []string // for bwrap
 }
 
-var containerCount int
+var addressCount atomic.Int32
 
-func newContainer(t *testing.T) *container {
-	containerCount++
-	c := &container{ip: fmt.Sprint("10.0.0.", 1+containerCount), root: t.TempDir()}
-	run(t, exec.Command("sh", "-ec", `ip netns add $0
+// newAddress returns an unused IP address in the gateway's network.
+func newAddress() string {
+	n := addressCount.Add(1)
+	return fmt.Sprintf("10.0.%d.%d", 1+n/250, 1+n%250)
+}
+
+// newEmptyContainer returns a container whose root is empty and read-only.
+func newEmptyContainer(t *testing.T) *container {
+	c := &container{ip: newAddress(), root: t.TempDir()}
+	mustShell(`ip netns add $0
 		ip link add $0 up master br0 type veth peer name eth0 netns $0
-		ip -n $0 address add $0/24 dev eth0
+		ip -n $0 address add $0/16 dev eth0
 		ip -n $0 link set eth0 up
-		ip -n $0 link set lo up`, c.ip))
+		ip -n $0 link set lo up`, c.ip)
 	c.options = []string{"--die-with-parent", "--cap-drop", "ALL", "--clearenv", "--ro-bind", c.root, "/"}
+	return c
+}
+
+// newContainer imitates a container of our image.
+func newContainer(t *testing.T) *container {
+	c := newEmptyContainer(t)
 	c.mount("--ro-bind", "../../bin", "/bin")
 	c.setenv("PATH", "/bin")
-	dockerfile := string(must(os.ReadFile("../../Dockerfile")))
+	dockerfile := readFile("../../Dockerfile")
 	for _, m := range regexp.MustCompile(`(?m)^(?:ENV)? +(SEMSERVER_\w+)=(\S+)`).FindAllStringSubmatch(dockerfile, -1) {
 		c.setenv(m[1], m[2])
 	}
@@ -70,9 +91,16 @@ func (c *container) mount(option, source, target string) {
 	c.options = append(c.options, option, source, target)
 }
 
+// write replaces a file atomically, because a server may be reading it.
 func (c *container) write(path, text string) {
 	os.MkdirAll(filepath.Dir(c.root+path), 0o755)
-	os.WriteFile(c.root+path, []byte(text), 0o600)
+	os.WriteFile(c.root+path+".new", []byte(text), 0o600)
+	os.Rename(c.root+path+".new", c.root+path)
+}
+
+// with returns a container on the same root and address, with further options for bwrap.
+func (c *container) with(options ...string) *container {
+	return &container{ip: c.ip, root: c.root, options: slices.Concat(c.options, options)}
 }
 
 func (c *container) command(program string, args ...string) *exec.Cmd {
@@ -123,6 +151,34 @@ func wantSharedLimit(t *testing.T, addrs []string, password string, flags ...str
 		acquire(addr, password, "second", busy)
 		acquire(addr, "", "anonymous", denied)
 	}
+}
+
+// output is like run, for any goroutine. The error includes the command's standard error.
+func output(cmd *exec.Cmd) (string, error) {
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return string(out), fmt.Errorf("%w: %s", err, &stderr)
+	}
+	return string(out), nil
+}
+
+// mustShell runs a script with one argument, $0.
+func mustShell(script, arg string) { must(output(exec.Command("sh", "-ec", script, arg))) }
+
+func readFile(path string) string { return string(must(os.ReadFile(path))) }
+
+// waitUntil is like testutil.Until, for any goroutine. Its timeout allows for several restarts in a row.
+func waitUntil(description string, check func() bool) error {
+	deadline := time.Now().Add(4 * testutil.Timeout)
+	for !check() {
+		if time.Now().After(deadline) {
+			return fmt.Errorf("timed out waiting until %s", description)
+		}
+		time.Sleep(pollInterval)
+	}
+	return nil
 }
 
 func must[T any](v T, err error) T {

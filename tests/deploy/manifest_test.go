@@ -5,10 +5,8 @@ package deploy
 import (
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"io"
 	"strings"
-	"testing"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -16,31 +14,73 @@ import (
 // object has the fields that the tests read from Kubernetes objects of any kind.
 type object struct {
 	Kind     string
-	Metadata struct{ Name string }
+	Metadata metadata
 	Data     map[string]string
 	Spec     struct {
-		Replicas                 int
-		ServiceName              string
-		Template                 struct{ Spec podSpec }
-		VolumeClaimTemplates     []object
+		podSpec // of a Pod
+
+		Replicas             int
+		ServiceName          string
+		Template             podTemplate
+		VolumeClaimTemplates []object
+
+		Suspend     bool
+		JobTemplate struct {
+			Spec struct{ Template podTemplate }
+		}
+
 		PublishNotReadyAddresses bool
-		Ports                    []struct{ TargetPort string }
 		Endpoints                []endpoint
+		Groups                   json.RawMessage // of a PrometheusRule
+
+		PodSelector labelSelector
+		Ingress     []struct {
+			Ports []struct{ Port int }
+			From  []struct{ PodSelector labelSelector }
+		}
 	}
+}
+
+type metadata struct {
+	Name                string
+	Labels, Annotations map[string]string
+}
+
+type labelSelector struct{ MatchLabels map[string]string }
+
+func (s labelSelector) matches(labels map[string]string) bool {
+	for name, value := range s.MatchLabels {
+		if labels[name] != value {
+			return false
+		}
+	}
+	return true
+}
+
+type podTemplate struct {
+	Metadata metadata
+	Spec     podSpec
 }
 
 type podSpec struct {
 	Containers []containerSpec
-	Volumes    []struct {
-		Name      string
-		ConfigMap struct{ Name string }
-		Secret    struct{ SecretName string }
+	Volumes    []volume
+}
+
+type volume struct {
+	Name                  string
+	ConfigMap             struct{ Name string }
+	PersistentVolumeClaim struct{ ClaimName string }
+	Secret                struct {
+		SecretName string
+		Items      []struct{ Key, Path string }
 	}
 }
 
 type containerSpec struct {
-	Args []string
-	Env  []struct {
+	Command, Args []string
+	WorkingDir    string
+	Env           []struct {
 		Name, Value string
 		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
 	}
@@ -48,6 +88,7 @@ type containerSpec struct {
 		Name          string
 		ContainerPort int
 	}
+	Resources                     struct{ Limits struct{ Memory string } }
 	VolumeMounts                  []struct{ Name, MountPath string }
 	LivenessProbe, ReadinessProbe struct{ HTTPGet endpoint }
 }
@@ -55,7 +96,7 @@ type containerSpec struct {
 // endpoint is the target of a probe or a ServiceMonitor.
 type endpoint struct {
 	Scheme, Port, Path string
-	Authorization      struct{ Credentials secretKey }
+	BasicAuth          struct{ Username, Password secretKey }
 	TLSConfig          struct {
 		ServerName string
 		CA         struct{ Secret secretKey }
@@ -67,19 +108,19 @@ type secretKey struct{ Name, Key string }
 // manifest holds objects by "Kind/name". The data of its secrets is decoded.
 type manifest map[string]object
 
-func parseManifest(t *testing.T, text string) manifest {
+func parseManifest(text string) manifest {
 	m := manifest{}
-	for d := yaml.NewDecoder(strings.NewReader(text)); ; {
+	decoder := yaml.NewDecoder(strings.NewReader(text))
+	for {
 		var document any
-		if err := d.Decode(&document); err == io.EOF {
+		err := decoder.Decode(&document)
+		if err == io.EOF {
 			return m
-		} else if err != nil {
-			t.Fatal(err)
 		}
+		must(0, err)
+
 		var o object // package json matches field names without tags
-		if err := json.Unmarshal(must(json.Marshal(document)), &o); err != nil {
-			t.Fatal(err)
-		}
+		must(0, json.Unmarshal(must(json.Marshal(document)), &o))
 		if o.Kind == "Secret" {
 			for key, value := range o.Data {
 				o.Data[key] = string(must(base64.StdEncoding.DecodeString(value)))
@@ -89,67 +130,30 @@ func parseManifest(t *testing.T, text string) manifest {
 	}
 }
 
-func (m manifest) secret(k secretKey) string { return m["Secret/"+k.Name].Data[k.Key] }
-
-type pod struct {
-	*container
-	name string
-	spec containerSpec
+// workload returns the StatefulSet or, in Redis mode, the Deployment.
+func (m manifest) workload() object {
+	if set, ok := m["StatefulSet/semserver"]; ok {
+		return set
+	}
+	return m["Deployment/semserver"]
 }
 
-// addr returns the address of a named port.
-func (p pod) addr(name string) string {
-	for _, port := range p.spec.Ports {
-		if port.Name == name {
-			return fmt.Sprint(p.ip, ":", port.ContainerPort)
-		}
+// files returns the contents of a volume of a ConfigMap or a Secret, by path. It returns nil if something is missing.
+func (m manifest) files(v volume) map[string]string {
+	if v.ConfigMap.Name != "" {
+		return m["ConfigMap/"+v.ConfigMap.Name].Data
 	}
-	panic("no port named " + name)
-}
+	data := m["Secret/"+v.Secret.SecretName].Data
+	if v.Secret.Items == nil {
+		return data
+	}
 
-// startPods starts the pods of the workload, with a hosts file in place of the cluster's DNS.
-func (m manifest) startPods(t *testing.T) (pods []pod) {
-	workload, ok := m["StatefulSet/semserver"]
-	if !ok {
-		workload = m["Deployment/semserver"]
-	}
-	hosts := gateway + " redis\n"
-	for i := range workload.Spec.Replicas {
-		p := pod{newContainer(t), fmt.Sprint("semserver-", i), workload.Spec.Template.Spec.Containers[0]}
-		if service := workload.Spec.ServiceName; m["Service/"+service].Spec.PublishNotReadyAddresses {
-			hosts += fmt.Sprintf("%s %s.%s.test.svc %[3]s.test.svc\n", p.ip, p.name, service)
+	files := map[string]string{}
+	for _, item := range v.Secret.Items {
+		if data[item.Key] == "" {
+			return nil
 		}
-		pods = append(pods, p)
+		files[item.Path] = data[item.Key]
 	}
-	for _, p := range pods {
-		p.write("/etc/hosts", hosts)
-		m.mountVolumes(t, workload, p)
-		args := strings.Join(p.spec.Args, "\n")
-		for _, env := range p.spec.Env {
-			if env.ValueFrom.FieldRef.FieldPath == "metadata.name" {
-				env.Value = p.name
-			}
-			p.setenv(env.Name, env.Value)
-			args = strings.ReplaceAll(args, "$("+env.Name+")", env.Value)
-		}
-		start(t, p.command("semserver", strings.Split(args, "\n")...))
-	}
-	return pods
-}
-
-func (m manifest) mountVolumes(t *testing.T, workload object, p pod) {
-	paths := map[string]string{}
-	for _, mount := range p.spec.VolumeMounts {
-		paths[mount.Name] = mount.MountPath
-	}
-	for _, claim := range workload.Spec.VolumeClaimTemplates {
-		p.mount("--bind", t.TempDir(), paths[claim.Metadata.Name])
-	}
-	for _, volume := range workload.Spec.Template.Spec.Volumes {
-		for _, source := range []string{"ConfigMap/" + volume.ConfigMap.Name, "Secret/" + volume.Secret.SecretName} {
-			for file, text := range m[source].Data {
-				p.write(paths[volume.Name]+"/"+file, text)
-			}
-		}
-	}
+	return files
 }

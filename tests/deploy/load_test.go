@@ -1,0 +1,300 @@
+//go:build deploy && linux
+
+package deploy
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/testutil"
+)
+
+// serveVirtualAddress returns an IP address whose port 7360 passes each connection to a random endpoint, as a Service
+// or a load balancer does.
+func serveVirtualAddress(t *testing.T, endpoints func() []string) (ip string) {
+	ip = newAddress()
+	mustShell(`ip address add $0/16 dev br0`, ip)
+	listener := must(net.Listen("tcp", ip+":7360"))
+
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			wg.Go(func() { forward(t.Context(), conn, endpoints()) })
+		}
+	})
+	t.Cleanup(func() {
+		listener.Close()
+		wg.Wait()
+	})
+	return ip
+}
+
+// forward connects conn to one of the endpoints, until either side closes or ctx ends.
+func forward(ctx context.Context, conn net.Conn, endpoints []string) {
+	defer conn.Close()
+	if len(endpoints) == 0 {
+		return
+	}
+	server, err := new(net.Dialer).DialContext(ctx, "tcp", endpoints[rand.IntN(len(endpoints))])
+	if err != nil {
+		return
+	}
+	defer context.AfterFunc(ctx, func() { server.Close() })()
+
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		io.Copy(server, conn)
+		server.Close()
+	})
+	io.Copy(conn, server)
+	conn.Close()
+	wg.Wait()
+}
+
+// pythonWorker is the equivalent of load.runGo. It prints each token or error on a line.
+const pythonWorker = `
+import sys, time, semserver
+
+client = semserver.Client(sys.argv[1], password_file=sys.argv[2], retry_timeout=120)
+while True:
+    try:
+        with client.permit("work", capacity=8, lease=120, wait=120) as permit:
+            print(permit.token, flush=True)
+    except Exception as error:
+        print(repr(error), flush=True)
+    time.sleep(0.2)
+`
+
+// load is what a drill's clients do and expect. Two workers acquire and release permits all the time, with our Go and
+// Python libraries. The semaphore "pool" has settings and holders that a runbook must keep.
+type load struct {
+	t            *testing.T
+	addr         string
+	passwordFile string
+	client       *client.Client
+	holders      map[string]int64 // the tokens that "pool" must have, by holder
+	lastToken    int64            // of "pool", even if that grant is lost
+
+	mu       sync.Mutex
+	tokens   map[string][]int64 // by worker
+	failures []string
+}
+
+// startLoad starts the clients. The test fails if a worker's tokens do not rise. In a routine task, it also fails if
+// any of their requests does.
+func startLoad(t *testing.T, ip, password string, routine bool) *load {
+	l := &load{
+		t:            t,
+		addr:         ip + ":7360",
+		passwordFile: filepath.Join(t.TempDir(), "password"),
+		holders:      map[string]int64{},
+		tokens:       map[string][]int64{},
+	}
+	l.usePassword(password)
+	l.client = must(client.New(client.Config{Addrs: []string{l.addr}, PasswordFile: l.passwordFile, RetryTimeout: 4 * testutil.Timeout}))
+
+	var wg sync.WaitGroup
+	wg.Go(l.runGo)
+	wg.Go(l.runPython)
+	t.Cleanup(func() {
+		wg.Wait()
+		l.client.Close()
+		l.checkWorkers(routine)
+	})
+
+	settings := client.Settings{MaxLease: new(2 * time.Hour)}
+	l.check(l.client.Create(t.Context(), "pool", 5, client.CreateOptions{Settings: settings}))
+	l.check(l.client.SetGroup(t.Context(), "pool", "acme", client.GroupOverride{Limit: new(int64(3))}))
+	l.hold("first")
+	l.awaitProgress()
+	return l
+}
+
+func (l *load) check(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// usePassword gives the clients a password for their next connections.
+func (l *load) usePassword(password string) {
+	l.check(os.WriteFile(l.passwordFile+".new", []byte(password), 0o600))
+	l.check(os.Rename(l.passwordFile+".new", l.passwordFile))
+}
+
+func (l *load) runGo() {
+	ctx := l.t.Context()
+	work := func(_ context.Context, p *client.Permit) error {
+		l.record("Go", fmt.Sprint(p.Token()))
+		return nil
+	}
+	for ctx.Err() == nil {
+		err := l.client.Do(ctx, "work", work, client.Capacity(8), client.Lease(2*time.Minute))
+		if err != nil && ctx.Err() == nil {
+			l.record("Go", err.Error())
+		}
+		time.Sleep(pollInterval)
+	}
+}
+
+func (l *load) runPython() {
+	cmd := exec.CommandContext(l.t.Context(), "python3", "-B", "-c", pythonWorker, l.addr, l.passwordFile)
+	cmd.Env = append(os.Environ(), "PYTHONPATH=../../sdk/python/src")
+	cmd.Stderr = l.t.Output()
+	lines := bufio.NewScanner(must(cmd.StdoutPipe()))
+	must(0, cmd.Start())
+	for lines.Scan() {
+		l.record("Python", lines.Text())
+	}
+	cmd.Wait()
+}
+
+// record takes a token or an error.
+func (l *load) record(worker, result string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	token, err := strconv.ParseInt(result, 10, 64)
+	if err != nil {
+		l.failures = append(l.failures, worker+": "+result)
+		return
+	}
+	l.tokens[worker] = append(l.tokens[worker], token)
+}
+
+func (l *load) checkWorkers(routine bool) {
+	for worker, tokens := range l.tokens {
+		for i := 1; i < len(tokens); i++ {
+			if tokens[i] <= tokens[i-1] {
+				l.t.Errorf("%s got the token %d after %d", worker, tokens[i], tokens[i-1])
+			}
+		}
+	}
+	if routine && len(l.failures) > 0 {
+		l.t.Errorf("requests have failed: %q", l.failures)
+	}
+	l.t.Logf("%d grants in Go, %d in Python, %d failures", len(l.tokens["Go"]), len(l.tokens["Python"]), len(l.failures))
+}
+
+// awaitProgress waits until each worker has got further permits.
+func (l *load) awaitProgress() {
+	l.t.Helper()
+	for _, worker := range []string{"Go", "Python"} {
+		count := func() int {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return len(l.tokens[worker])
+		}
+		before := count()
+		l.check(waitUntil(worker+" gets permits", func() bool { return count() >= before+3 }))
+	}
+}
+
+// hold acquires a permit of "pool" for an hour, and checks that its token is the highest so far.
+func (l *load) hold(holder string) {
+	l.t.Helper()
+	p, err := l.client.Acquire(l.t.Context(), "pool", client.Holder(holder), client.Lease(time.Hour), client.Wait(0))
+	l.check(err)
+	token := p.Token()
+	l.check(p.Detach())
+
+	if token <= l.lastToken {
+		l.t.Errorf("%s got the token %d after %d", holder, token, l.lastToken)
+	}
+	l.lastToken = token
+	l.holders[holder] = token
+}
+
+// wantIntact checks that the cluster has that many voters and no other members, that the workers get permits, and that
+// "pool" has its settings and holders.
+func (l *load) wantIntact(voters int) {
+	l.t.Helper()
+	ctx := l.t.Context()
+	l.awaitVoters(voters)
+	l.awaitProgress()
+
+	info, err := l.client.Info(ctx, "pool")
+	l.check(err)
+	if info.Capacity != 5 || info.Settings.MaxLease == nil || *info.Settings.MaxLease != 2*time.Hour {
+		l.t.Errorf("got %+v, want the capacity and MAXLEASE from before", info)
+	}
+	limits := map[string]int64{}
+	for group, err := range l.client.Groups(ctx, "pool") {
+		l.check(err)
+		limits[group.Group] = group.Limit
+	}
+	if limits["acme"] != 3 {
+		l.t.Errorf("got the group limits %v, want 3 for acme", limits)
+	}
+
+	holders := map[string]int64{}
+	for holder, err := range l.client.Holders(ctx, "pool") {
+		l.check(err)
+		holders[holder.Holder] = holder.Token
+	}
+	if !maps.Equal(holders, l.holders) {
+		l.t.Errorf("got the holders %v, want %v", holders, l.holders)
+	}
+	l.hold(fmt.Sprint("after ", l.lastToken))
+}
+
+func (l *load) awaitVoters(want int) {
+	l.t.Helper()
+	testutil.Await(l.t, func() error {
+		nodes, err := l.client.Nodes(l.t.Context())
+		unfit := func(node client.Fields) bool { return node.Int("voter") == 0 || node.Text("role") == "unreachable" }
+		if err == nil && (len(nodes) != want || slices.ContainsFunc(nodes, unfit)) {
+			time.Sleep(pollInterval)
+			return fmt.Errorf("got the nodes %v, want %d reachable voters", nodes, want)
+		}
+		return err
+	})
+}
+
+// awaitReplication waits until every node has all changes so far. Otherwise a recovery may lose them.
+func (l *load) awaitReplication() {
+	l.t.Helper()
+	applied := func() (indexes []int64) {
+		nodes, err := l.client.Nodes(l.t.Context())
+		l.check(err)
+		for _, node := range nodes {
+			indexes = append(indexes, node.Int("applied_index"))
+		}
+		return indexes
+	}
+	l.awaitProgress() // which takes the node that answers past the earlier changes
+	target := slices.Max(applied())
+	l.check(waitUntil("all nodes have caught up", func() bool { return slices.Min(applied()) >= target }))
+}
+
+// accepts reports whether the cluster accepts a password.
+func (l *load) accepts(password string) bool {
+	l.t.Helper()
+	c := must(client.New(client.Config{Addrs: []string{l.addr}, Password: password, RetryTimeout: testutil.Timeout}))
+	defer c.Close()
+	_, err := c.Info(l.t.Context(), "pool")
+	if errors.Is(err, client.ErrRejected) {
+		return false
+	}
+	l.check(err)
+	return true
+}
