@@ -108,7 +108,7 @@ test_image() {
   in_container semctl renew demo job-1
 
   stop
-  [ "$(grep -c level=ERROR "$work/log")" = 0 ]
+  [[ $(<"$work/log") != *level=ERROR* ]]
   echo ok
 }
 
