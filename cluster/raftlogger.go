@@ -74,36 +74,35 @@ func (s *slogSink) levelFor(level hclog.Level, message string, args []any) slog.
 	return slogLevel(level)
 }
 
-// routineMessages are the prefixes of Raft's warnings and errors that need no attention. Any other message keeps its
-// level. In hashicorp/raft 1.7, the remaining errors come from the disk or from a bug.
-var routineMessages = []string{
-	// Elections. Package membership warns if there is no quorum.
-	"heartbeat timeout reached",
-	"Election timeout reached",
-	"no known peers",
-	"not part of stable configuration",
-	"rejecting vote request",
-	"rejecting pre-vote request",
-	"new leader elected",
-	"peer has newer term",
-
-	// A follower catches up, or drops what a former leader did not commit.
-	"failed to get previous log",
-	"previous log term mis-match",
-	"appendEntries rejected",
-	"clearing log suffix",
-
-	// A peer has stopped in the middle of an RPC. If it is still there, it logs that this node is unreachable.
-	"failed to decode incoming command",
-	"failed to flush response",
-
-	// Node.Snapshot retries during a membership change, and its callers report every other failure.
-	"failed to take snapshot",
-	"found temporary snapshot",
-}
-
+// isRoutine reports whether a warning or an error of Raft needs no attention. Any other message keeps its level. In
+// hashicorp/raft 1.7, the remaining errors come from the disk or from a bug.
 func isRoutine(message string) bool {
-	return slices.ContainsFunc(routineMessages, func(prefix string) bool { return strings.HasPrefix(message, prefix) })
+	prefixes := []string{
+		// Elections. Package membership warns if there is no quorum.
+		"heartbeat timeout reached",
+		"Election timeout reached",
+		"no known peers",
+		"not part of stable configuration",
+		"rejecting vote request",
+		"rejecting pre-vote request",
+		"new leader elected",
+		"peer has newer term",
+
+		// A follower catches up, or drops what a former leader did not commit.
+		"failed to get previous log",
+		"previous log term mis-match",
+		"appendEntries rejected",
+		"clearing log suffix",
+
+		// A peer has stopped in the middle of an RPC. If it is still there, it logs that this node is unreachable.
+		"failed to decode incoming command",
+		"failed to flush response",
+
+		// Node.Snapshot retries during a membership change, and its callers report every other failure.
+		"failed to take snapshot",
+		"found temporary snapshot",
+	}
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(message, prefix) })
 }
 
 // isInterruptedTransfer reports whether a snapshot has arrived only in part, as when its sender stops. The next leader

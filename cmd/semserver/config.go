@@ -166,17 +166,20 @@ func (c *config) checkGrafanaURL() error {
 	return nil
 }
 
-// logLevels has the values of --log-level.
-var logLevels = map[string]slog.Level{
-	"debug": slog.LevelDebug,
-	"grant": monitor.LevelGrant,
-	"info":  slog.LevelInfo,
-	"warn":  slog.LevelWarn,
-	"error": slog.LevelError,
+// parseLevel returns the level for a valid value of --log-level.
+func parseLevel(name string) slog.Level {
+	levels := map[string]slog.Level{
+		"debug": slog.LevelDebug,
+		"grant": monitor.LevelGrant,
+		"info":  slog.LevelInfo,
+		"warn":  slog.LevelWarn,
+		"error": slog.LevelError,
+	}
+	return levels[name]
 }
 
 func (c *config) newLogger(w io.Writer) *slog.Logger {
-	c.level.Set(logLevels[c.logLevel])
+	c.level.Set(parseLevel(c.logLevel))
 	options := &slog.HandlerOptions{Level: c.level, ReplaceAttr: nameGrantLevel}
 
 	if c.logFormat == "json" {

@@ -10,12 +10,14 @@ import (
 	"github.com/semserver/semserver/cluster"
 )
 
-// reloadable has the keys of the configuration file that take effect without a restart. Each function applies its
+// reloadable returns the keys of the configuration file that take effect without a restart. Each function applies its
 // setting from fresh, which is valid as a whole. Only run's goroutine calls them.
-var reloadable = map[string]func(a *app, fresh *config){
-	"log-level":        func(a *app, fresh *config) { a.cfg.level.Set(logLevels[fresh.logLevel]) },
-	"semaphores":       reloadTemplates,
-	"default-capacity": reloadTemplates,
+func reloadable() map[string]func(a *app, fresh *config) {
+	return map[string]func(a *app, fresh *config){
+		"log-level":        func(a *app, fresh *config) { a.cfg.level.Set(parseLevel(fresh.logLevel)) },
+		"semaphores":       reloadTemplates,
+		"default-capacity": reloadTemplates,
+	}
 }
 
 // reload handles SIGHUP. The parts are independent. Each logs its result, and keeps its old values if a file is invalid.
@@ -44,7 +46,7 @@ func (a *app) reloadConfig() {
 
 	var applied, needRestart []string
 	for _, key := range changedKeys(a.inEffect, fresh.fromFile) {
-		apply, ok := reloadable[key]
+		apply, ok := reloadable()[key]
 		if !ok {
 			needRestart = append(needRestart, key)
 			continue
