@@ -50,7 +50,7 @@ func parse(args []string) (settings, error) {
 	deep := flags.Int("requests16", 200_000, "requests per throughput run at pipeline depth 16")
 	flags.IntVar(&s.waiters, "waiters", 10_000, "number of waiting connections")
 	flags.IntVar(&s.leases, "leases", 100_000, "number of leases that expire at once")
-	flags.IntVar(&s.idle, "idle", 100_000, "number of idle semaphores in Redis mode")
+	flags.IntVar(&s.idle, "idle", 100_000, "number of idle semaphores in Redis mode, and beside the history")
 	flags.BoolVar(&s.etcd, "etcd", true, "compare the three-node cluster with etcd")
 	if err := flags.Parse(args); err != nil {
 		return s, err
@@ -76,6 +76,7 @@ func measurements() []measurement {
 		{"handover-three", clusterHandover},
 		{"expiry", expiry},
 		{"memory", memory},
+		{"history", history},
 		{"three", clusterThroughput},
 		{"failover", failover},
 		{"snapshot", snapshot},
