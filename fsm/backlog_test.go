@@ -262,7 +262,8 @@ func TestNoWaitEndsSilentlyWhateverTheBudgets(t *testing.T) {
 			events := result.Events
 			for _, queue := range result.Dropped {
 				for process := range slices.Max(g.processes[:]) + 1 {
-					page, _ := queue.Next(process) // a single page, so the cursor returns to the start
+					fromStart := *queue // Next advances the cursor
+					page, _ := fromStart.Next(process)
 					events = append(events, page...)
 				}
 			}
