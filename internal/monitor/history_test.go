@@ -177,6 +177,34 @@ func TestEventsAreInferredFromSamples(t *testing.T) {
 	})
 }
 
+type countingReader struct {
+	Reader
+	inspects atomic.Int64
+}
+
+func (r *countingReader) Do(requests []semaphore.Request) []semaphore.Reply {
+	if _, ok := requests[0].(semaphore.Inspect); ok {
+		r.inspects.Add(int64(len(requests)))
+	}
+	return r.Reader.Do(requests)
+}
+
+func TestIdleRedisGetsOneCallPerSelectedSemaphore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, Config{Limit: 5, HistoryInterval: testInterval, InferChanges: true})
+		for i := range 50 {
+			f.create(fmt.Sprint(i))
+		}
+		redis := &countingReader{Reader: f.backend}
+		go f.ReadBackend(t.Context(), redis, redis)
+
+		time.Sleep(3*testInterval + time.Second)
+		if got := redis.inspects.Load(); got != 3*5 {
+			t.Errorf("got %d calls in 3 intervals, want 15", got)
+		}
+	})
+}
+
 func heapInUse() int64 {
 	runtime.GC()
 	var stats runtime.MemStats

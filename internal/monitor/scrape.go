@@ -117,25 +117,32 @@ func (m *Monitor) sample(backend Reader) {
 	if m.ready() != nil {
 		return
 	}
-	for _, s := range m.observe(backend).samples {
+
+	// In Redis mode, every Inspect is a call of the user's Redis, and nobody may ever look at the result.
+	inspectSkipped := !m.history.infers
+	for _, s := range m.observe(backend, inspectSkipped).samples {
 		m.history.addSample(s.series.key, s.info, s.series.observedAt)
 	}
 }
 
 // read returns all that a scrape needs.
 func (m *Monitor) read(backend Reader) Snapshot {
-	result := m.observe(backend)
+	result := m.observe(backend, true)
 	if err := readOldestGrants(backend, result.samples); err != nil {
 		result.complete = false
 	}
 	return result
 }
 
-// observe updates the selection, and inspects the selected semaphores.
-func (m *Monitor) observe(backend Reader) Snapshot {
+// observe updates the selection, and inspects the selected semaphores. With inspectSkipped, it looks for busy semaphores
+// among hundreds of others too. Without, it considers only those that this server's clients have used.
+func (m *Monitor) observe(backend Reader, inspectSkipped bool) Snapshot {
 	skipped, err := m.selection.discover(backend)
 	if err != nil {
 		return Snapshot{}
+	}
+	if !inspectSkipped {
+		skipped = nil
 	}
 	result := Snapshot{omitted: m.selection.omitted, complete: true}
 
