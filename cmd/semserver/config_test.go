@@ -91,3 +91,17 @@ func TestErrorsSuggestAFix(t *testing.T) {
 		wantError(t, c.want, c.args)
 	}
 }
+
+func TestGrafanaURLMustBeASafeLink(t *testing.T) {
+	for link, valid := range map[string]bool{
+		"https://grafana.example.com/d/semserver?orgId=1": true,
+		"grafana.example.com/d/semserver":                 false,
+		"javascript://host/%0aalert(1)":                   false,
+		"https://admin:secret@grafana.example.com":        false,
+	} {
+		c := &config{grafanaURL: link}
+		if err := c.checkGrafanaURL(); (err == nil) != valid {
+			t.Errorf("%s: got %v, want valid = %v", link, err, valid)
+		}
+	}
+}
