@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"time"
 
@@ -162,4 +163,25 @@ func (p *Process) hasActiveThread() bool {
 		}
 	}
 	return false
+}
+
+// Resident returns the resident memory in bytes. It requires Linux.
+func (p *Process) Resident() (int64, error) { return p.memory("VmRSS") }
+
+// PeakResident is like Resident, but returns the highest value since the process started.
+func (p *Process) PeakResident() (int64, error) { return p.memory("VmHWM") }
+
+// memory returns a field of /proc/PID/status, in bytes.
+func (p *Process) memory(field string) (int64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
+	if err != nil {
+		return 0, fmt.Errorf("read memory use: %w", err)
+	}
+	for line := range strings.Lines(string(status)) {
+		var kib int64
+		if _, err := fmt.Sscanf(line, field+": %d kB", &kib); err == nil {
+			return kib << 10, nil
+		}
+	}
+	return 0, fmt.Errorf("read memory use: no %s", field)
 }

@@ -2,7 +2,6 @@ package testserver
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -268,25 +267,10 @@ func (n *Node) Dial() *resptest.Client {
 func (n *Node) Pid() int { return n.current().Pid() }
 
 // Resident returns the resident memory in bytes. It requires Linux. Any goroutine may call it.
-func (n *Node) Resident() (int64, error) { return n.memory("VmRSS") }
+func (n *Node) Resident() (int64, error) { return n.current().Resident() }
 
 // PeakResident is like Resident, but returns the highest value since the process started.
-func (n *Node) PeakResident() (int64, error) { return n.memory("VmHWM") }
-
-// memory returns a field of /proc/PID/status, in bytes.
-func (n *Node) memory(field string) (int64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
-	if err != nil {
-		return 0, fmt.Errorf("read memory use: %w", err)
-	}
-	for line := range strings.Lines(string(status)) {
-		var kib int64
-		if _, err := fmt.Sscanf(line, field+": %d kB", &kib); err == nil {
-			return kib << 10, nil
-		}
-	}
-	return 0, fmt.Errorf("read memory use: no %s", field)
-}
+func (n *Node) PeakResident() (int64, error) { return n.current().PeakResident() }
 
 // finish runs when the test ends.
 func (n *Node) finish() {
