@@ -81,6 +81,7 @@ func measurements() []measurement {
 		{"failover", failover},
 		{"snapshot", snapshot},
 		{"redismode", redisMode},
+		{"proxy", proxyOverhead},
 	}
 }
 
@@ -106,6 +107,10 @@ type row struct {
 }
 
 func run(ctx context.Context, args []string) error {
+	if value := os.Getenv(plainProxyVariable); value != "" {
+		return servePlainProxy(value)
+	}
+
 	s, err := parse(args)
 	if err != nil {
 		return err
