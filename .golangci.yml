@@ -3,7 +3,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [deploy, noisy, sdk]
+  build-tags: [deploy, noisy, openai, sdk]
 
 linters:
   default: none

@@ -50,6 +50,10 @@ test-deploy: build redis prometheus ## Validate the Helm chart and the compose f
 test-litellm: build ## Test the LiteLLM example with four proxies (ARGS='-k outage')
 	examples/litellm/tests/run $(ARGS)
 
+.PHONY: test-proxy
+test-proxy: ## Test four "semctl proxy" with the official OpenAI client, a leader kill and a proxy kill
+	tests/proxy/run $(ARGS)
+
 .PHONY: test-release
 test-release: release-snapshot ## Check a release, and install its deb in a sandbox (Debian or Ubuntu, needs sudo)
 	@tools/install systemd-analyze

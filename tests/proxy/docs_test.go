@@ -1,0 +1,53 @@
+package proxy
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/semserver/semserver/tests/internal/testserver"
+)
+
+// TestDocumentedCommandLines starts each proxy of the documentation with other addresses, and sends it a request.
+func TestDocumentedCommandLines(t *testing.T) {
+	var (
+		commandLine = regexp.MustCompile(`(?m)^    (?:\$ )?semctl proxy ([^&\n]*)`)
+		podArgs     = regexp.MustCompile(`args:\n((?: +- --.*\n)+)`)
+		address     = regexp.MustCompile(`--(listen|metrics-listen|upstream)[ =]\S+`)
+	)
+	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Header.Get("Sem-Token"))
+	}))
+	t.Cleanup(upstream.Close)
+	node := testserver.Start(t)
+	node.Dial().Want("OK", "SEM.CREATE", "vendor", 5)
+
+	for _, file := range []string{"README.md", "docs/limit-http.md", "examples/kubernetes/vendor-sidecar.yaml"} {
+		content, err := os.ReadFile("../../" + file)
+		check(t, err)
+		text := strings.ReplaceAll(string(content), "\\\n", " ")
+		matches := append(commandLine.FindAllStringSubmatch(text, -1), podArgs.FindAllStringSubmatch(text, -1)...)
+		if len(matches) == 0 {
+			t.Errorf("%s shows no proxy", file)
+		}
+
+		for _, match := range matches {
+			flags := address.ReplaceAllString(strings.ReplaceAll(match[1], " - ", " "), "")
+			proxy := startReplica(t, node.Addr, upstream.URL, strings.Fields(flags)...)
+
+			resp, err := http.Get(proxy.url())
+			check(t, err)
+			token, err := io.ReadAll(resp.Body)
+			resp.Body.Close()
+			if err != nil || resp.StatusCode != http.StatusOK || len(token) == 0 {
+				t.Errorf("%s: %s: got %s %q (error: %v), want a token", file, match[0], resp.Status, token, err)
+			}
+			check(t, proxy.Stop())
+		}
+	}
+}
