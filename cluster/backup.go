@@ -3,12 +3,14 @@ package cluster
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
+
+// backupPoll is how often a backup checks whether this node has caught up.
+const backupPoll = 5 * time.Millisecond
 
 var (
 	errLagging        = semaphore.Errorf(semaphore.CodeDown, "this node lags behind the leader; retry, or use another node")
@@ -22,9 +24,7 @@ var (
 func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 	// Any request that gets its number from now on follows all acknowledged changes in the log. But the leader's reply
 	// can reach a follower before the entry does, so the snapshot must wait until this node has applied the request.
-	taken := n.stateMachine.backups.add(n.batcher.nextNumber())
-	defer n.stateMachine.backups.remove(taken)
-
+	number := n.batcher.nextNumber()
 	if err := n.Do([]semaphore.Request{fsm.Noop{}})[0].Err; err != nil {
 		if isUncertain(err) {
 			return nil, n.downError() // it does not matter whether a no-op was applied
@@ -32,14 +32,29 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 		return nil, err
 	}
 
-	select {
-	case snapshot := <-taken:
-		return snapshot.Backup(n.cfg.Clock.Wall()), nil
-	case <-time.After(n.cfg.Hold):
-		return nil, errLagging
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	deadline := n.cfg.Clock.Monotonic() + n.cfg.Hold
+	for n.cfg.Clock.Monotonic() < deadline {
+		if snapshot := n.stateMachine.snapshotAfter(number); snapshot != nil {
+			return snapshot.Backup(n.cfg.Clock.Wall()), nil
+		}
+		select {
+		case <-time.After(backupPoll):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
 	}
+	return nil, errLagging
+}
+
+// snapshotAfter returns a snapshot if the request of this process with that number has been applied, and otherwise nil.
+func (m *stateMachine) snapshotAfter(number uint64) *fsm.Snapshot {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	session, _ := m.state.Session(m.process) // without a session, nothing was applied
+	if session.Next <= number {
+		return nil
+	}
+	return m.state.Snapshot()
 }
 
 // Restore loads one chunk of a backup, and reports whether the restore is complete. See [fsm.LoadChunk]. The chunks of
@@ -54,44 +69,4 @@ func (n *Node) Restore(id, chunk string, force bool) (done bool, err error) {
 
 func isUncertain(err error) bool {
 	return errors.Is(err, &semaphore.Error{Code: semaphore.CodeUncertain})
-}
-
-// pendingBackups are the calls of Node.Backup that wait for their snapshots. Only the goroutine that applies entries
-// can take one. It is safe for concurrent use.
-type pendingBackups struct {
-	mu sync.Mutex
-	// after has, for each call's channel, the number of the request of this process that must be applied first.
-	after map[chan *fsm.Snapshot]uint64
-}
-
-// add returns a channel that receives a snapshot once the request with that number is applied. The caller must call
-// remove.
-func (p *pendingBackups) add(number uint64) chan *fsm.Snapshot {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.after == nil {
-		p.after = make(map[chan *fsm.Snapshot]uint64)
-	}
-	taken := make(chan *fsm.Snapshot, 1)
-	p.after[taken] = number
-	return taken
-}
-
-func (p *pendingBackups) remove(taken chan *fsm.Snapshot) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.after, taken)
-}
-
-// serve takes the snapshots that are due. process is this node's.
-func (p *pendingBackups) serve(state *fsm.State, process uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for taken, number := range p.after {
-		session, _ := state.Session(process) // without a session, nothing was applied
-		if session.Next > number {
-			taken <- state.Snapshot()
-			delete(p.after, taken)
-		}
-	}
 }

@@ -108,9 +108,6 @@ func TestBackupNeedsAQuorum(t *testing.T) {
 	_, err := n.Backup(t.Context())
 
 	wantCode(t, "backup", err, semaphore.CodeDown)
-	if left := len(n.stateMachine.backups.after); left > 0 {
-		t.Errorf("%d backups still wait for a snapshot", left)
-	}
 }
 
 func TestRestoreSurvivesRestartsAndSnapshots(t *testing.T) {

@@ -22,7 +22,7 @@ var errSessionReplaced = errors.New("another process has connected to the leader
 // stateMachine adapts fsm.State to raft.FSM and passes the results on. Replies come from here and not from
 // Raft's futures, because an entry can be applied after its future has failed.
 //
-// Raft calls its methods from one goroutine. Other goroutines use only backups, the atomic fields, and state under mu.
+// Raft calls its methods from one goroutine. Other goroutines use only the atomic fields, and state under mu.
 type stateMachine struct {
 	nodeID      string
 	process     uint64
@@ -38,12 +38,11 @@ type stateMachine struct {
 	// beforeApply waits until an entry is on this node's disk. It returns false if it never will be.
 	beforeApply func(index uint64) bool
 
-	mu         sync.Mutex // held while Raft's goroutine uses state, and by LocalReader
+	mu         sync.Mutex // held while Raft's goroutine uses state, by LocalReader, and by Node.Backup
 	state      *fsm.State
 	lastClock  clockReading // the state's clock, and when this node applied the entry that set it
 	incomplete bool         // entries were skipped because the node closed before they were flushed
 
-	backups    pendingBackups
 	view       atomic.Pointer[stateView] // never nil
 	logBytes   atomic.Int64              // applied since the last snapshot
 	logEntries atomic.Int64              // applied since the last snapshot
@@ -89,7 +88,6 @@ func (m *stateMachine) publish() {
 		stats:        m.state.Stats(),
 		nodes:        m.state.Nodes(),
 	})
-	m.backups.serve(m.state, m.process)
 }
 
 // hasBacklog reports whether the last entry has left work for the next one.
