@@ -112,7 +112,6 @@ func (s *State) startLoad(req *LoadChunk, chunk *backupfile.Chunk) *semaphore.Er
 	}
 
 	state := New()
-	state.version = s.version
 	state.epoch = s.epoch
 	state.now = Time(summary.Clock)
 	state.lastToken = summary.LastToken
@@ -138,6 +137,7 @@ func (s *State) expireLoad() {
 // continueLoad adds the items of a chunk.
 func (s *State) continueLoad(chunk *backupfile.Chunk) *semaphore.Error {
 	loaded := s.load.state
+	loaded.version = s.version // it can rise during a load, and a snapshot stores only one
 	for items := borrow(chunk.Items); len(items.rest) > 0; {
 		var item backupItem
 		items.message(&item)
@@ -186,6 +186,7 @@ func (s *State) finishLoad(req *LoadChunk, summary backupfile.Summary) *semaphor
 
 	s.lastLoad = s.load.id
 	s.load = nil
+	s.report(semaphore.Change{Kind: semaphore.ChangeRestored})
 	return nil
 }
 

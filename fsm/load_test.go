@@ -196,6 +196,9 @@ func TestLoadTellsEveryWaiterToRetry(t *testing.T) {
 	if len(result.Dropped) != 1 || len(result.Events) > 0 || s.Stats().Waiters > 0 {
 		t.Fatalf("got %+v and %+v, want all waiters in one dropped queue", result, s.Stats())
 	}
+	if len(result.Changes) != 1 || result.Changes[0].Kind != semaphore.ChangeRestored {
+		t.Errorf("got the changes %+v, want only the restore", result.Changes)
+	}
 	for more := true; more; {
 		var events []Event
 		events, more = result.Dropped[0].Next(1)

@@ -44,6 +44,7 @@ const (
 	ChangePaused                     // by a Pause, which may also have ended one
 	ChangeDeleted                    // by a Delete
 	ChangeReleased                   // by a Release with Force
+	ChangeRestored                   // a backup has replaced all semaphores; no other field is set
 )
 
 // Change describes the effect of an operator's request. A request that changes nothing has none.

@@ -710,7 +710,7 @@ components:
       description: Fields that do not apply are absent. Texts are cut after 128 bytes.
       properties:
         time_ms: {type: integer, format: int64, description: "Unix time."}
-        type: {type: string, description: "expired, released (by force), created, resized, group_changed, paused (also for a resume) or deleted."}
+        type: {type: string, description: "expired, released (by force), created, resized, group_changed, paused (also for a resume), deleted, or restored (from a backup; only the latest)."}
         user: {type: string, description: "Who sent the command."}
         group: {type: string, description: "The holder's group, or the group that was changed or paused, which can be the empty one. Events about a group need the permission for SEM.GROUPS."}
         holder: {type: string, description: "This and the next fields describe the grant that has ended. They need the permission for SEM.HOLDERS."}

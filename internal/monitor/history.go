@@ -3,6 +3,7 @@ package monitor
 import (
 	"container/list"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"time"
@@ -37,6 +38,8 @@ type history struct {
 	// unsampled has the records of semaphores that are not selected, because they are new, deleted or beyond the limit.
 	// They give way to new records, the least recently changed one first.
 	unsampled list.List
+	// restoredAt is the time of the latest restore, or zero. That event concerns all semaphores, so it is stored once.
+	restoredAt time.Time
 }
 
 // record is the history of one semaphore.
@@ -169,7 +172,7 @@ func (h *history) addSample(key string, info *semaphore.Info, readAt time.Time) 
 	}
 
 	p := point{timeMS: h.slotOf(readAt), capacity: info.Capacity, inUse: info.InUse, waiters: int32(info.Waiters)}
-	if r.info != nil && p.timeMS-h.slotOf(r.readAt) == h.interval.Milliseconds() {
+	if r.info != nil && r.readAt.After(h.restoredAt) && p.timeMS-h.slotOf(r.readAt) == h.interval.Milliseconds() {
 		p.setRates(r.info.Counters, info.Counters, readAt.Sub(r.readAt))
 	}
 	r.addPoint(p)
@@ -250,7 +253,20 @@ func (h *history) copyOf(key string) (points []point, events []*wire.Event, samp
 	if r == nil {
 		return nil, nil, false
 	}
-	return slices.Clone(r.points), slices.Clone(r.events), r.unsampled == nil
+
+	events = slices.Clone(r.events)
+	if !h.restoredAt.IsZero() {
+		restored := &wire.Event{TimeMS: h.restoredAt.UnixMilli(), Type: wire.EventRestored}
+		place := sort.Search(len(events), func(i int) bool { return events[i].TimeMS > restored.TimeMS })
+		events = slices.Insert(events, place, restored)
+	}
+	return slices.Clone(r.points), events, r.unsampled == nil
+}
+
+func (h *history) noteRestore(at time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.restoredAt = at
 }
 
 // History returns what this server remembers of a semaphore. It does not use the backend.
@@ -319,6 +335,10 @@ func (m *Monitor) rememberExpiry(at time.Time, expiry semaphore.Expiry) {
 }
 
 func (m *Monitor) rememberChange(at time.Time, change *semaphore.Change) {
+	if change.Kind == semaphore.ChangeRestored {
+		m.history.noteRestore(at)
+		return
+	}
 	if !m.remembers(change.Key) {
 		return
 	}

@@ -282,3 +282,29 @@ func TestMemoryOfTheHistoryIsBounded(t *testing.T) {
 		runtime.KeepAlive(keys)
 	})
 }
+
+func TestRestoreIsAnEventOfEverySemaphore(t *testing.T) {
+	withHistory(t, historyConfig(), func(f *fixture, _ *atomic.Bool) {
+		f.do(semaphore.Create{Key: "s", Capacity: 1})
+		time.Sleep(testInterval)
+		for _, change := range []semaphore.Change{
+			{Kind: semaphore.ChangeResized, Key: "s"}, {Kind: semaphore.ChangeRestored}, {Kind: semaphore.ChangeGroup, Key: "s"},
+		} {
+			f.Applied(time.Now(), nil, []semaphore.Change{change})
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(testInterval)
+
+		history := f.History("s")
+		var types []string
+		for _, e := range history.Events[len(history.Events)-3:] {
+			types = append(types, e.Type)
+		}
+		if want := []string{"resized", "restored", "group_changed"}; !slices.Equal(types, want) {
+			t.Errorf("got the events %q, want %q", types, want)
+		}
+		if len(history.Samples) != 2 || history.Samples[1].GrantsPerSecond != nil {
+			t.Errorf("got %+v, want two samples, and no rate across the restore", history.Samples)
+		}
+	})
+}

@@ -53,6 +53,7 @@ const (
 	EventGroupChanged = "group_changed"
 	EventPaused       = "paused"
 	EventDeleted      = "deleted"
+	EventRestored     = "restored"
 )
 
 // EndedGrant is the part of an Event that SEM.HOLDERS would have shown.
