@@ -1,10 +1,13 @@
 package semfile
 
 import (
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"io"
+	"regexp"
 	"slices"
+	"sort"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -18,27 +21,22 @@ const Section = "semaphores"
 
 // Parse reads a file whose entries have a name and a capacity. It returns them in the order of the file. The names differ.
 func Parse(r io.Reader) ([]Entry, error) {
-	var document yaml.Node
-	decoder := yaml.NewDecoder(r)
-	err := decoder.Decode(&document)
-	if errors.Is(err, io.EOF) {
-		// This is what a failed export leaves behind, so it must not pass for an empty list.
-		return nil, errors.New("the file is empty")
-	}
+	text, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
-
-	var second yaml.Node
-	err = decoder.Decode(&second)
-	if err == nil {
-		return nil, errorAt(second.Line, "expected a single YAML document")
+	documents, err := decode(text)
+	switch {
+	case err != nil:
+		return nil, locate(text, err)
+	case len(documents) == 0:
+		// This is what a failed export leaves behind, so it must not pass for an empty list.
+		return nil, errors.New("the file is empty")
+	case len(documents) > 1:
+		return nil, errorAt(documents[1].Line, "expected a single YAML document")
 	}
-	if !errors.Is(err, io.EOF) {
-		return nil, err
-	}
 
-	top, err := readMapping(document.Content[0], []string{Section})
+	top, err := readMapping(documents[0].Content[0], []string{Section})
 	if err != nil {
 		return nil, err
 	}
@@ -46,6 +44,37 @@ func Parse(r io.Reader) ([]Entry, error) {
 		return nil, errorAt(top.Line, "%s is missing", Section)
 	}
 	return parseList(top.values[Section], Section, parseSemaphore)
+}
+
+// decode returns the YAML documents in text.
+func decode(text []byte) ([]*yaml.Node, error) {
+	var documents []*yaml.Node
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	for {
+		document := new(yaml.Node)
+		err := decoder.Decode(document)
+		if errors.Is(err, io.EOF) {
+			return documents, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		documents = append(documents, document)
+	}
+}
+
+// libraryPrefix matches the start of the YAML library's errors.
+var libraryPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
+
+// locate returns an error of decode with its line. The library names no line for some errors, and for others an earlier
+// one. So locate searches for the fewest lines that give the same error.
+func locate(text []byte, syntaxErr error) error {
+	lines := slices.Collect(bytes.Lines(text))
+	culprit := sort.Search(len(lines), func(last int) bool {
+		_, err := decode(bytes.Join(lines[:last+1], nil))
+		return err != nil && err.Error() == syntaxErr.Error()
+	})
+	return errorAt(culprit+1, "invalid YAML: %s", libraryPrefix.ReplaceAllString(syntaxErr.Error(), ""))
 }
 
 // ParseTemplates reads the value of Section in the server's configuration. Its entries have a well-formed glob in
