@@ -26,6 +26,18 @@ def test_callback_can_call_the_library(client, sem):
     assert "lost=True" in repr(permit)
 
 
+def test_acquire_inside_a_lost_permit_takes_nothing(client, sem):
+    outer = client.acquire(sem.name, lease=1.5)
+    sem.send("SEM.RELEASE", outer.holder)
+    eventually(lambda: outer.lost)
+    with pytest.raises(PermitLostError):
+        client.acquire(sem.name, inside=outer)
+    with pytest.raises(TypeError, match="inside must be a Permit"):
+        client.acquire(sem.name, inside=sem.name)
+    outer.release()
+    assert sem.send("SEM.INFO")["grants_immediate"] == 1
+
+
 def test_early_release_is_not_a_loss(client, sem):
     with client.permit(sem.name) as permit:
         permit.release()

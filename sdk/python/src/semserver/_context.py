@@ -26,7 +26,7 @@ def acquire(engine: Engine, plan: Plan) -> Permit:
         warnings.warn("this blocks the event loop; use `async with` or aacquire", RuntimeWarning, stacklevel=3)
 
     holder = Holder(engine, plan)
-    holder.acquire()
+    holder.acquire(_outer_holder(plan))
     watch_if_in_generator(holder)
     return Permit(holder)
 
@@ -34,9 +34,18 @@ def acquire(engine: Engine, plan: Plan) -> Permit:
 async def aacquire(engine: Engine, plan: Plan) -> Permit:
     """Like `acquire`."""
     holder = Holder(engine, plan)
-    await holder.aacquire()
+    await holder.aacquire(_outer_holder(plan))
     watch_if_in_generator(holder)
     return Permit(holder)
+
+
+def _outer_holder(plan: Plan) -> Holder | None:
+    """Check the option `inside`."""
+    if plan.inside is None:
+        return None
+    if not isinstance(plan.inside, Permit):
+        raise TypeError(f"inside must be a Permit, not {plan.inside!r}")
+    return plan.inside._holder
 
 
 class PermitContext:

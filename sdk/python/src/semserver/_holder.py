@@ -4,7 +4,8 @@ import asyncio
 import math
 import os
 import secrets
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
 from ._acquisition import Acquisition, Grant, Placeholder
@@ -68,21 +69,23 @@ class Holder:
     def granted(self) -> bool:
         return self.grant is not NO_GRANT
 
-    def acquire(self) -> None:
-        """Block until the work may start. After any exception, nothing is left to release."""
+    def acquire(self, outer: "Holder | None") -> None:
+        """Block until the work may start, or that of `outer` must stop. After any exception, nothing is left held."""
         try:
-            self._engine.loop.call(self._start)
-            self._engine.loop.wait(self._acquired)
+            with self._abort_if_lost(outer):
+                self._engine.loop.call(self._start)
+                self._engine.loop.wait(self._acquired)
             self._deliver()
         except BaseException:
             self.start_release()
             raise
 
-    async def aacquire(self) -> None:
+    async def aacquire(self, outer: "Holder | None") -> None:
         """Like `acquire`."""
         try:
-            self._engine.loop.call(self._start)
-            await self._acquired.await_done()
+            with self._abort_if_lost(outer):
+                self._engine.loop.call(self._start)
+                await self._acquired.await_done()
             self._deliver()
         except BaseException:
             self.start_release()
@@ -137,6 +140,26 @@ class Holder:
 
         if self._engine.pid == os.getpid():
             self._engine.loop.call(start_timer)
+
+    @contextmanager
+    def _abort_if_lost(self, outer: "Holder | None") -> Iterator[None]:
+        """End the wait of the block, and raise, if the work of `outer` must stop. It runs in the caller's thread."""
+        if outer is None:
+            yield
+            return
+
+        def end_wait() -> None:
+            loss = outer.loss.result()
+            if not loss.failed_open:
+                self._acquired.set(loss.to_exception())
+
+        outer.raise_if_work_must_stop()
+        outer.loss.subscribe(end_wait)
+        try:
+            yield
+        finally:
+            outer.loss.unsubscribe(end_wait)
+        outer.raise_if_work_must_stop()  # the loss may have come just after the grant
 
     def _deliver(self) -> None:
         """Take the result of the acquire. It runs in the caller's thread."""

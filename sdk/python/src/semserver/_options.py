@@ -3,9 +3,12 @@
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, TypedDict
+from typing import TYPE_CHECKING, Any, TypedDict
 
 from ._resp import Command
+
+if TYPE_CHECKING:
+    from ._permit import Permit
 
 MAX_SECONDS = 100 * 365 * 24 * 3600  # the longest time that the server accepts
 MAX_PRIORITY = 24 * 3600
@@ -26,6 +29,7 @@ class AcquireOptions(TypedDict, total=False):
     priority: float | None  # queues the request as if it had arrived this much earlier
     max_waiters: int | None  # raises QueueFullError if this many are already waiting
     label: str | None  # appears in listings
+    inside: "Permit | None"  # the permit of an enclosing block, whose loss ends the wait with PermitLostError
     fail_open: bool | None  # runs without a permit instead of raising UnavailableError
     fail_open_limit: int | None  # how many may run without a permit at once, per client and semaphore
     fail_open_delay: float | None  # a start without a permit first sleeps for a random time up to this
@@ -41,6 +45,7 @@ class Plan:
     fail_open: bool
     fail_open_limit: float
     fail_open_delay: float
+    inside: object  # None or, unless the caller is mistaken, a Permit; checked when the acquire starts
 
 
 def text(name: str, value: object) -> str:
@@ -130,4 +135,5 @@ def make_plan(name: str, options: AcquireOptions) -> Plan:
         fail_open=fail_open,
         fail_open_limit=limit,
         fail_open_delay=seconds("fail_open_delay", given.get("fail_open_delay", 0)),
+        inside=given.get("inside"),
     )
