@@ -29,7 +29,7 @@ func newListCommand(a *app) *cobra.Command {
 
 func (opts *listOptions) run(ctx context.Context, c *client.Client, out *printer) error {
 	list := listing[client.Info]{
-		header: row{"NAME", "CAPACITY", "IN USE", "AVAILABLE", "HOLDERS", "WAITERS", "OLDEST WAIT"},
+		header: row{"NAME", "CAPACITY", "IN USE", "AVAILABLE", "HOLDERS", "WAITERS", "OLDEST WAIT", "PAUSED"},
 		empty:  "no semaphores",
 		sorted: true,
 		row:    semaphoreRow,
@@ -43,5 +43,5 @@ func semaphoreRow(info client.Info) row {
 	if info.Waiters > 0 {
 		oldest = info.OldestWait
 	}
-	return row{info.Name, info.Capacity, info.InUse, info.Available, info.Holders, info.Waiters, oldest}
+	return row{info.Name, info.Capacity, info.InUse, info.Available, info.Holders, info.Waiters, oldest, unlessZero(info.Paused)}
 }
