@@ -24,7 +24,7 @@ func permitCommands() []*command {
 				" [GROUP group] [PRIORITY ms] [MAXWAITERS n] [COST n] [OWNER id] [RETRYAFTER]",
 			privileged: &privilegedOption{"CAPACITY", "sem.create"},
 			summary:    "Acquires permits, and waits up to WAIT for them.",
-			reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was free in time."},
+			reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was granted in time."},
 		{name: "sem.poll", usage: "ms", flags: flagBlocking | flagNoACL | flagNoMulti, parse: parsePoll,
 			summary: "Fetches the results of this connection's ASYNC waits, and waits up to ms for the first.",
 			reply:   "`[left, [[tag, result], ...]]`; see [Many waits on one connection](#many-waits-on-one-connection)."},

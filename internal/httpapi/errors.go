@@ -8,10 +8,10 @@ import (
 
 // Errors that occur only in the HTTP API, and not in the Redis protocol.
 var (
-	errNoPermit     = semaphore.Errorf("NOPERMIT", "no permit was free in time")
+	errNoPermit     = semaphore.Errorf("NOPERMIT", "no permit was granted in time")
 	errNotHeld      = semaphore.Errorf("NOTHELD", "the permit is no longer held")
 	errNoRoute      = semaphore.Errorf("NOROUTE", "no such method and path; see /v1/openapi.yaml")
-	errTooManyPolls = semaphore.Errorf(semaphore.CodeBusy, "no permit is free, and this client has too many waiting HTTP requests")
+	errTooManyPolls = semaphore.Errorf(semaphore.CodeBusy, "no permit can be granted now, and this client has too many waiting HTTP requests")
 	errTooManyReads = semaphore.Errorf(semaphore.CodeBusy, "too many concurrent reads")
 	errStarting     = semaphore.Errorf(semaphore.CodeDown, "the server is starting")
 	errAuthScheme   = semaphore.Errorf("NOAUTH", "invalid Authorization header; use Basic or Bearer")

@@ -158,7 +158,7 @@ paths:
       operationId: acquire
       summary: Acquires permits (SEM.ACQUIRE).
       description: >-
-        Returns 429 with the code NOPERMIT if no permit was free in time, or if the wait was canceled.
+        Returns 429 with the code NOPERMIT if no permit was granted in time, or if the wait was canceled.
         Returns 507 with the code OOM if the server has no memory for a new holder or waiter.
       parameters:
         - $ref: "#/components/parameters/name"

@@ -161,7 +161,8 @@ export class Acquisition {
   }
 
   #timeout(retryAfterMs?: number): NoPermitError {
-    const message = `no permit of "${this.#name}" was free within ${this.#options.waitMs} ms`;
+    let message = `no permit of "${this.#name}" was granted within ${this.#options.waitMs} ms`;
+    if (retryAfterMs !== undefined) message += `; retry in ${retryAfterMs} ms`;
     return new NoPermitError(message, { retryAfterMs });
   }
 

@@ -108,7 +108,9 @@ class Acquisition:
 
             # There can be time left if the grant had expired, or if the process slept through a lowered WAIT.
             if now() >= request.deadline:
-                message = f"no permit of {request.name!r} was free within {self._plan.wait} s"
+                message = f"no permit of {request.name!r} was granted within {self._plan.wait} s"
+                if retry_after is not None:
+                    message += f"; retry in {retry_after} s"
                 raise NoPermitError(message, retry_after=retry_after)
 
     async def _accept(self, reply: list[Any]) -> Grant | None:

@@ -259,7 +259,10 @@ final class Acquisition {
     }
 
     private NoPermitException timedOut(Duration retryAfter) {
-        String message = "no permit of \"" + request.name() + "\" was free within " + timeout + " ms";
+        String message = "no permit of \"" + request.name() + "\" was granted within " + timeout + " ms";
+        if (retryAfter != null) {
+            message += "; retry in " + retryAfter.toMillis() + " ms";
+        }
         return new NoPermitException(message, retryAfter);
     }
 
