@@ -153,9 +153,14 @@ func (s *permitState) settle(cost int64) {
 	}
 
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.ended {
+	tooLate := s.ended
+	if !tooLate {
 		s.realCost = &cost
+	}
+	s.mu.Unlock()
+
+	if tooLate {
+		s.client.logger.Warn("semserver: ignoring a cost that was settled after the release", "semaphore", s.request.name, "cost", cost)
 	}
 }
 

@@ -2,7 +2,11 @@
 
 package sdk
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
+)
 
 // createWithBudget creates the semaphore "s". Its budget is so large that no request waits for it.
 func (f *fixture) createWithBudget(capacity int) {
@@ -46,6 +50,17 @@ func TestReleaseSettlesCost(t *testing.T) {
 
 		c.start("s", "cost=100000000001").want("ServerError:TOOMANY")
 		c.start("s", "cost=0").want("Invalid")
+	})
+}
+
+func TestSettleAfterReleaseWarns(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		c := f.client()
+		name := "settled-late-" + c.id // unique in the log of the shared driver
+		holder := c.hold(name, "capacity=1")
+		holder.finish()
+		holder.settle(100)
+		testutil.Until(f, "the library logs a warning", func() bool { return f.driver.stderr.Count(name) > 0 })
 	})
 }
 

@@ -43,7 +43,7 @@
 //		goroutine. With async=1, Java uses acquireAsync instead of a thread. The other drivers ignore it.
 //	settle ID cost=N
 //		States the real cost on the task's permit, before the driver reads the next command. It reports nothing,
-//		and is sent only while the body waits.
+//		and is sent only after "entered".
 //	finish ID
 //		Lets the body return. It is sent only after "entered".
 //	cancel ID

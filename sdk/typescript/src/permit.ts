@@ -93,11 +93,15 @@ export class Permit {
 
   /**
    * States the real cost of the work, which replaces the estimate in `cost`. It sends nothing: the release passes on
-   * the last value, and the server then charges or refunds the difference.
+   * the last value, and the server then charges or refunds the difference. A call after the release only warns.
    * @throws `TypeError` or `RangeError` unless the cost is an integer of at least 0.
    */
   settle(cost: number): void {
     checkCount("cost", cost);
+    if (this.#releasing) {
+      warn(`ignoring a cost of "${this.name}" that was settled after the release`);
+      return;
+    }
     this.#realCost = Math.min(cost, MAX_COST);
   }
 

@@ -106,7 +106,6 @@ func (t *task) run(c *client.Client, args arguments) {
 		}
 		return t.awaitFinish(ctx, p)
 	}, args.options()...)
-	t.permit.Store(nil)
 	reportEnd(t.id, "", err)
 }
 

@@ -18,7 +18,6 @@ async function runTask(id, task) {
   } catch (error) {
     report("ended", id, resultOf(error), error.message);
   }
-  tasks.delete(id);
 }
 
 function resultOf(error) {
@@ -146,7 +145,7 @@ const commands = {
   },
 
   settle: (id, args) => tasks.get(id).permit.settle(number(args.cost)),
-  finish: (id) => tasks.get(id)?.finish(),
+  finish: (id) => tasks.get(id).finish(),
   cancel: (id) => tasks.get(id)?.controller.abort(),
   pause: clientTask((client, args) => client.pause(args.name, number(args.for), { group: args.group })),
   close: clientTask((client) => client.close()),

@@ -84,11 +84,15 @@ class Permit:
         """State the real cost of the work. The release sends it, and the budget is charged or refunded the difference.
 
         Sends no request. The last call before the release counts. Without any, the estimate stands.
+        A call after the release only logs a warning.
         """
         checked = integer("cost", cost, minimum=0)
-        if not self._holder.released:
-            # The server counts a cost as at most the budget, but a number that it cannot parse would fail the release.
-            self._holder.real_cost = min(checked, MAX_COST)
+        if self._holder.released:
+            logger.warning("ignoring a cost of %r that was settled after the release", self.name)
+            return
+
+        # The server counts a cost as at most the budget, but a number that it cannot parse would fail the release.
+        self._holder.real_cost = min(checked, MAX_COST)
 
     def release(self) -> None:
         """Release the permit. Idempotent, and never raises. If no server answers, the lease expires.

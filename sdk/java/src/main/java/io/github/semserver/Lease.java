@@ -137,11 +137,13 @@ final class Lease {
         return reason == null ? lost(EXPIRED, null) : new PermitLostException(reason.getMessage(), reason.getCause());
     }
 
-    /** Records the real cost. It has no effect once the release has started. */
+    /** Records the real cost. Once the release has started, it only logs a warning. */
     void settle(long cost) {
-        if (!released) {
-            realCost = cost;
+        if (released) {
+            Background.warn("ignoring a cost of \"" + name() + "\" that was settled after the release", null);
+            return;
         }
+        realCost = cost;
     }
 
     /** Starts the release. The returned future completes on the event loop, and never fails. */

@@ -98,6 +98,7 @@ public final class Permit implements AutoCloseable {
     /**
      * States the real cost of the work, which replaces the {@linkplain DistributedSemaphore#cost estimate}. It sends
      * nothing: the release passes on the last value, and the server then charges or refunds the difference.
+     * A call after the release only logs a warning.
      *
      * @throws IllegalArgumentException if the cost is negative
      */
