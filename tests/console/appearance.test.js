@@ -4,7 +4,7 @@ import { test } from "node:test";
 import axe from "axe-core";
 import en from "../../internal/httpapi/console/src/locales/en.js";
 import zh from "../../internal/httpapi/console/src/locales/zh.js";
-import { browserTest, button, section, signIn } from "./browser.js";
+import { browserTest, button, signIn } from "./browser.js";
 import { startCluster } from "./servers.js";
 
 const LONG_NAME = "tenant:" + "0123456789abcdef".repeat(8);
@@ -15,7 +15,14 @@ const VARIANTS = {
   chinese: { locale: "zh-CN" },
 };
 
-test("every message is translated", () => assert.deepEqual(Object.keys(zh), Object.keys(en)));
+/** Replaces each message by its type, and each function by its number of parameters. */
+function shape(messages) {
+  if (typeof messages === "function") return messages.length;
+  if (typeof messages !== "object") return typeof messages;
+  return Object.fromEntries(Object.entries(messages).map(([key, message]) => [key, shape(message)]));
+}
+
+test("every message is translated", () => assert.deepEqual(shape(zh), shape(en)));
 
 async function populate(server) {
   await server.create("llm-gateway", 12, { group_limit: 8, lease_ms: 30_000 });
@@ -45,8 +52,9 @@ async function inspect(page, name) {
 }
 
 browserTest("every view is accessible and fits the screen", async (t, open) => {
-  const [server] = await startCluster(t, { auth: true });
+  const [server, , dead] = await startCluster(t, { auth: true });
   await populate(server);
+  await dead.kill();
   for (const [variant, options] of Object.entries(VARIANTS)) {
     const text = options.locale ? zh : en;
     const page = await open(server, "/", options);
@@ -56,16 +64,19 @@ browserTest("every view is accessible and fits the screen", async (t, open) => {
 
     await check("sign-in", button(page, text.signIn));
     await signIn(page, "admin");
-    await check("list", page.getByText(text.rateLimited));
+    await check("list", page.getByText(text.throttled));
     await follow("llm-gateway");
-    await check("semaphore", section(page, text.groups));
+    await check("semaphore", page.getByRole("figure", { name: text.chart.queue }));
+    await button(page, text.editSettings).click();
+    await check("form", page.getByRole("dialog"));
+    await button(page.getByRole("dialog"), text.cancel).click();
     await page.goBack();
     await follow(LONG_NAME);
     await button(page, text.delete).click();
     await check("dialog", page.getByRole("dialog"));
     await button(page, text.cancel).click();
-    await follow(text.nodes);
-    await check("nodes", page.getByText(text.self));
+    await follow(text.health.viewNodes);
+    await check("nodes", page.getByText(text.self, { exact: true }));
     await page.close();
   }
 });

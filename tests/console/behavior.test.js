@@ -1,11 +1,20 @@
 import assert from "node:assert/strict";
-import { browserTest, button, column, section, shows, signIn } from "./browser.js";
+import {
+  browserTest,
+  button,
+  column,
+  confirm,
+  field,
+  hasFocus,
+  holders,
+  queue,
+  says,
+  section,
+  shows,
+  signIn,
+  submit,
+} from "./browser.js";
 import { eventually, startCluster, startRedisMode, startServer } from "./servers.js";
-
-const holders = (page) => column(section(page, "Holders"), "Holder");
-const queue = (page) => column(section(page, "Queue"), "Holder");
-const confirm = (page, verb) => button(page.getByRole("dialog"), verb).click();
-const hasFocus = (locator) => locator.evaluate((element) => element === document.activeElement);
 
 /** Starts a server on which "first" holds the only permit of "db". */
 async function startWithHolder(t, options) {
@@ -14,9 +23,9 @@ async function startWithHolder(t, options) {
   return server;
 }
 
-for (const { mode, start, links } of [
-  { mode: "cluster", start: startServer, links: ["Semaphores", "Nodes"] },
-  { mode: "Redis", start: startRedisMode, links: ["Semaphores"] },
+for (const { mode, start, links, groupButtons } of [
+  { mode: "cluster", start: startServer, links: ["Semaphores", "Nodes"], groupButtons: ["Add group"] },
+  { mode: "Redis", start: startRedisMode, links: ["Semaphores"], groupButtons: [] },
 ]) {
   browserTest(`a permit appears, and its release moves the queue in ${mode} mode`, async (t, open) => {
     const server = await start(t);
@@ -35,7 +44,15 @@ for (const { mode, start, links } of [
     await shows(holders(page), ["second"]);
     await shows(queue(page), ["last"]);
     await shows(page.locator("nav a"), links);
-    await shows(page.locator(".heading button"), ["Resize", "Pause", "Delete"]);
+    await shows(page.locator(".heading button"), ["Edit settings", ...groupButtons, "Pause", "Delete"]);
+    await says(section(page, "Why requests wait"), /No permit is free \(1 of 1 held\).*The oldest holder, “second”/);
+    await says(section(page, "Recent events"), /Forced release(“first” held 1 permit for \w+|first) · by default/);
+
+    await button(page, "Cancel last").click();
+    await submit(page, "Cancel the wait");
+    await page.getByText("The queue is empty").waitFor();
+    await button(page, "Edit settings").click();
+    assert.equal(await field(page, "Limit per group").count(), groupButtons.length);
   });
 }
 
@@ -52,15 +69,20 @@ browserTest("a release is forced, and spares a later grant of the same holder", 
   assert.deepEqual(await response.json(), { released: false });
 });
 
-browserTest("a lease counts down during an outage, and the page reconnects", async (t, open) => {
+browserTest("data is marked as stale during an outage, and the page reconnects", async (t, open) => {
   const server = await startWithHolder(t);
   const page = await open(server, "/semaphores/db");
   await shows(holders(page), ["first"]);
   await server.kill();
-  await page.getByText("Reconnecting").waitFor();
-  const lease = async () => Number((await column(page, "Expires in").textContent()).replace(/\D/g, ""));
-  const before = await lease();
-  await eventually(async () => assert.ok((await lease()) < before));
+  await says(page.getByRole("alert"), /Out of date: this data is from \d\d:\d\d:\d\d\. The server is not responding/);
+  await page.getByText("No connection").waitFor();
+
+  // The lease may have been renewed, so its clock must stop.
+  const lease = await column(page, "Expires in").textContent();
+  await page.clock.setSystemTime(Date.now() + 60_000);
+  await page.waitForEvent("requestfailed");
+  await page.waitForTimeout(500);
+  assert.equal(await column(page, "Expires in").textContent(), lease);
 
   await server.start();
   await server.post("db", "renew", { holder: "first", lease_ms: 100 });
@@ -68,41 +90,22 @@ browserTest("a lease counts down during an outage, and the page reconnects", asy
   await shows(page.getByRole("alert"), []);
 });
 
-browserTest("a leader change does not break the page", async (t, open) => {
-  const servers = await startCluster(t);
-  await servers[0].acquire("db", "first", { capacity: 2 });
-  const { nodes } = await servers[0].call("GET", "/v1/nodes");
-  const leader = nodes.find((node) => node.role === "leader").label;
-  const [victim] = servers.splice(Number(leader.at(-1)), 1);
-  const page = await open(servers[0], "/semaphores/db");
-  const nodesPage = await open(servers[0], "/nodes");
-  await shows(holders(page), ["first"]);
-  const leaderRow = nodesPage.getByRole("row", { name: "Leader" });
-  await leaderRow.filter({ hasText: leader }).waitFor();
-
-  await victim.kill();
-  await leaderRow.filter({ hasNotText: leader }).waitFor();
-  await eventually(() => servers[1].acquire("db", "second"));
-  await shows(holders(page), ["first", "second"]);
-  await button(page, "Release first").click();
-  await confirm(page, "Release");
-  await shows(holders(page), ["second"]);
-});
-
 browserTest("a user sees only the buttons that it may use", async (t, open) => {
   const server = await startWithHolder(t, { auth: true });
   await server.acquire("team-db", "own", { capacity: 1 });
+  await server.enqueue("db", "second", { group: "acme" });
   const page = await open(server, "/semaphores/db");
   await signIn(page, "viewer", "wrong");
   await shows(page.getByRole("alert"), ["Incorrect username or password."]);
   await signIn(page, "viewer");
+  const readOnly = ["Sign out", "Held for"];
   await shows(holders(page), ["first"]);
-  await shows(page.getByRole("button"), ["Sign out"]);
+  await shows(page.getByRole("button"), readOnly);
 
   await button(page, "Sign out").click();
   await signIn(page, "team");
   await shows(holders(page), ["first"]);
-  await shows(page.getByRole("button"), ["Sign out"]);
+  await shows(page.getByRole("button"), readOnly);
   await page.goto(`${server.url}/#/semaphores/team-db`);
   await page.reload();
   await button(page, "Release own").waitFor();
@@ -114,7 +117,7 @@ browserTest("a pause holds the queue until it is resumed", async (t, open) => {
   const page = await open(server, "/semaphores/db");
   await button(page, "Pause").click();
   await confirm(page, "Pause");
-  await page.getByText("Paused", { exact: true }).waitFor();
+  await says(section(page, "Why requests wait"), /The semaphore is paused\.The pause ends in/);
   await server.enqueue("db", "first", { group: "acme" });
   await button(page, "Resume").click();
   await confirm(page, "Resume");
@@ -128,10 +131,15 @@ browserTest("a waiter shows its cost and priority, and its group why it waits", 
   await server.acquire("llm", "first", { group: "acme", cost: 900 });
   await server.enqueue("llm", "second", { group: "acme", cost: 70, priority_ms: 5000 });
   const page = await open(server, "/semaphores/llm");
-  await page.getByText("Budget spent").waitFor();
+  await page.getByText("Budget spent", { exact: true }).waitFor();
   await shows(column(section(page, "Queue"), "Cost"), ["70"]);
   await shows(column(section(page, "Queue"), "Priority"), ["5s"]);
-  await shows(column(section(page, "Groups"), "Wait reason"), ["Budget"]);
+  await shows(column(section(page, "Holders"), "Cost"), ["900"]);
+  await shows(column(section(page, "Groups"), "Why it waits"), ["The semaphore has spent its budget"]);
+  await says(
+    section(page, "Why requests wait"),
+    /budget of 1,000\/24h\.The budget is overdrawn by 8\d\d\. The next grant/,
+  );
 });
 
 browserTest("deleting held permits needs explicit consent", async (t, open) => {
@@ -158,7 +166,7 @@ browserTest("the keyboard can resize a semaphore and cancel a release", async (t
     await page.keyboard.press("Enter");
   }
   await activate(page.getByRole("link", { name: "db" }));
-  await activate(button(page, "Resize"));
+  await activate(button(page, "Edit settings"));
   await page.keyboard.type("7\n");
   await page.getByText("1 / 7").waitFor();
   await activate(button(page, "Release first"));
@@ -173,7 +181,7 @@ browserTest("updates keep the focus and the selection", async (t, open) => {
   for (const holder of [...leaving, "second"]) await server.acquire("db", holder, { capacity: 4 });
   await server.enqueue("db", "third");
   const page = await open(server, "/semaphores/db");
-  await page.getByText("second").selectText();
+  await holders(page).getByText("second").selectText();
   await button(page, "Release second").focus();
   await Promise.all(leaving.map((holder) => server.post("db", "release", { holder })));
   await shows(holders(page), ["second", "third"]);
@@ -219,4 +227,152 @@ browserTest("1,100 semaphores can be paged, sorted and filtered", async (t, open
   await shows(column(page, "Name").first(), ["job-777"]);
   await page.getByRole("searchbox").fill("JOB-1099");
   await shows(column(page, "Name"), ["job-1099"]);
+});
+
+browserTest("a semaphore is created and edited, and mistakes are explained", async (t, open) => {
+  const server = await startServer(t);
+  const page = await open(server);
+  await button(page, "New semaphore").click();
+  await field(page, "Name").fill("llm/eu");
+  await field(page, "Capacity").fill("8");
+  await field(page, "Rate limit").fill("950/1m");
+  await field(page, "Maximum lease").fill("1m");
+  await field(page, "Default lease").fill("90");
+  await confirm(page, "Create");
+  await page.getByText("Enter a time with a unit").waitFor();
+  assert.ok(await hasFocus(field(page, "Default lease")));
+  await field(page, "Default lease").fill("1m30s");
+  await confirm(page, "Create");
+  await page.getByText("exceeds the maximum lease").waitFor();
+  await field(page, "Default lease").fill("1.5s");
+  await server.create("llm/eu", 1);
+  await confirm(page, "Create");
+  await says(page.getByRole("alert"), /exists with CAPACITY 1/);
+  await server.call("DELETE", "/v1/semaphores/llm%2Feu");
+  await submit(page, "Create");
+  await shows(page.locator("h1"), ["llm/eu"]);
+
+  // Somebody else makes a change while the form is open. The form keeps its texts, and does not undo that change.
+  await button(page, "Edit settings").click();
+  assert.equal(await field(page, "Rate limit").inputValue(), "950/1m");
+  await field(page, "Rate limit").fill("");
+  await field(page, "Maximum hold").fill("1h");
+  await server.post("llm/eu", "resize", { capacity: 9, max_lease_ms: 120_000 });
+  await page.getByText("0 / 9").waitFor();
+  assert.ok(await hasFocus(field(page, "Maximum hold")));
+  await submit(page, "Save");
+  const { capacity, lease_ms, max_lease_ms, max_hold_ms, rate } = await server.info("llm/eu");
+  assert.deepEqual(
+    { capacity, lease_ms, max_lease_ms, max_hold_ms, rate },
+    { capacity: 9, lease_ms: 1500, max_lease_ms: 120_000, max_hold_ms: 3_600_000, rate: -1 },
+  );
+});
+
+browserTest("a group is added, paused, and loses its limit but not its other settings", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("llm", 10);
+  async function acme() {
+    const [{ limit, weight, budget }] = (await server.get("llm", "groups")).groups;
+    return { limit, weight, budget };
+  }
+  const page = await open(server, "/semaphores/llm");
+  await button(page, "Add group").click();
+  await field(page, "Group").fill("acme");
+  await field(page, "Limit").fill("0");
+  await field(page, "Weight").fill("3");
+  await field(page, "Budget").fill("5000/h");
+  await submit(page, "Save");
+  assert.deepEqual(await acme(), { limit: 0, weight: 3, budget: 5000 });
+
+  await button(page, "Edit acme").click();
+  await field(page, "Limit").fill("");
+  await submit(page, "Save");
+  assert.deepEqual(await acme(), { limit: -1, weight: 3, budget: 5000 });
+
+  await button(page, "Pause acme").click();
+  await field(page, "Duration").fill("1h");
+  await submit(page, "Pause");
+  await server.enqueue("llm", "first", { group: "acme" });
+  await says(section(page, "Why requests wait"), /Group “acme” is paused\.The pause ends in/);
+  await button(page, "Resume now").click();
+  await submit(page, "Resume");
+  await shows(holders(page), ["first"]);
+});
+
+browserTest("a large request and a quarantine are explained", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("db", 4, { quarantine_ms: 600_000 });
+  await server.acquire("db", "crashed", { lease_ms: 1 });
+  await server.acquire("db", "first", { permits: 2 });
+  await server.enqueue("db", "large", { permits: 3, label: "reindex" });
+  await server.enqueue("db", "small");
+  const page = await open(server, "/semaphores/db");
+  const why = section(page, "Why requests wait");
+  await says(why, /“reindex” is next and needs 3 permits, but only 1 permit is free/);
+  await says(why, /1 permit is in quarantine, which lasts 10m/);
+  await shows(page.locator(".heading .badge"), ["Large request waits"]);
+  await says(column(page, "Slots"), /^[01]–[12]$/);
+  await says(section(page, "Recent events"), /Lease expired“crashed”/);
+
+  await button(page, "Cancel its wait").click();
+  await submit(page, "Cancel the wait");
+  await shows(holders(page), ["first", "small"]);
+  await shows(why, []);
+});
+
+browserTest("a search finds holders beyond the first page, and waiters", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("db", 221);
+  for (let i = 0; i < 220; i += 20)
+    await Promise.all(Array.from({ length: 20 }, (_, j) => server.acquire("db", `job-${i + j}`)));
+  await server.acquire("db", "last", { label: "Export [eu]*" });
+  await server.enqueue("db", "first", { label: "export e" });
+  await server.enqueue("db", "second", { label: "EXPORT [EU]* again" });
+  const page = await open(server, "/semaphores/db");
+  await page.getByRole("searchbox").fill("port [eu]*");
+  await shows(holders(page), ["Export [eu]*"]);
+  await shows(queue(page), ["EXPORT [EU]* again"]);
+  await shows(column(page, "Position"), ["2"]);
+  await button(page, "Release last").click();
+  await submit(page, "Release");
+  await section(page, "Holders").getByText("Nothing matches").waitFor();
+});
+
+browserTest("the history is there at the first visit, and outlives its semaphore", async (t, open) => {
+  const server = await startWithHolder(t, { flags: ["--grafana-url", "https://grafana.example/d/semserver?orgId=1"] });
+  await server.enqueue("db", "second");
+  await eventually(async () => assert.equal((await server.get("db", "history")).samples.at(-1).waiters, 1));
+  const page = await open(server, "/semaphores/db");
+  await shows(page.getByRole("figure", { name: "Queue length" }).locator("b"), ["1"]);
+  await says(section(page, "History"), /loses it when it restarts/);
+  const link = await page.getByRole("link", { name: "Grafana" }).getAttribute("href");
+  assert.equal(link, "https://grafana.example/d/semserver?orgId=1&var-semaphore=db");
+
+  await server.call("DELETE", "/v1/semaphores/db?force=true");
+  await page.reload();
+  await page.getByText("This semaphore does not exist").waitFor();
+  await says(section(page, "Recent events"), /Deleted/);
+});
+
+browserTest("a chart has no values where the server has missed samples", async (t, open) => {
+  const server = await startWithHolder(t);
+  const page = await open(server);
+  const sample = (second) => ({ time_ms: second * 1000, capacity: 1, in_use: 1, waiters: 7 });
+  const samples = [0, 1, 59, 60].map(sample);
+  await page.route("**/history?*", (route) =>
+    route.fulfill({ json: { recording: "on", interval_ms: 1000, now_ms: 60_000, samples, events: [] } }),
+  );
+  await page.getByRole("link", { name: "db" }).click();
+  const chart = page.getByRole("figure", { name: "Queue length" });
+  await shows(chart.locator("b"), ["7"]);
+  await chart.locator(".u-over").hover({ position: { x: 100, y: 20 } });
+  await shows(chart.locator("b"), ["–"]);
+});
+
+browserTest("a lost Redis is announced", async (t, open) => {
+  const server = await startRedisMode(t);
+  const page = await open(server);
+  await page.getByText("Redis connected").waitFor();
+  await server.killRedis();
+  await says(page.getByRole("alert"), /This server cannot use Redis/);
 });

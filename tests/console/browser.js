@@ -36,8 +36,23 @@ export function browserTest(name, body) {
 }
 
 export const button = (scope, name) => scope.getByRole("button", { name, exact: true });
-export const section = (page, name) => page.getByRole("region", { name });
+export const section = (page, name) => page.getByRole("region", { name, exact: true });
 export const column = (scope, label) => scope.locator(`td[data-label="${label}"]`);
+export const field = (page, label) => page.getByRole("dialog").getByLabel(label, { exact: true });
+export const holders = (page) => column(section(page, "Holders"), "Label").locator("> bdi");
+export const queue = (page) => column(section(page, "Queue"), "Label").locator("> bdi");
+export const confirm = (page, verb) => button(page.getByRole("dialog"), verb).click();
+export const hasFocus = (locator) => locator.evaluate((element) => element === document.activeElement);
+
+/** Confirms the dialog, and waits until it has closed. */
+export async function submit(page, verb) {
+  await confirm(page, verb);
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+}
+
+/** Waits until the text of locator matches pattern. */
+export const says = (locator, pattern) =>
+  eventually(async () => assert.match((await locator.allTextContents()).join("\n"), pattern));
 
 /** Waits until the elements of locator have exactly these texts. */
 export const shows = (locator, texts) =>

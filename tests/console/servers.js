@@ -15,6 +15,8 @@ const BINARY = fileURLToPath(new URL("../../bin/semserver", import.meta.url));
 // Outgoing connections use 127.0.0.1, so they cannot take a port on this address while its server is down.
 const HOST = process.platform === "linux" ? "127.0.9.1" : "127.0.0.1";
 
+const FLAGS = ["--log-level", "error", "--history-interval", "1s"];
+
 export const PASSWORD = "sésame:芝麻";
 const USERS = `user admin on >${PASSWORD} ~* +@all
 user viewer on >${PASSWORD} ~* +@connection +@read
@@ -70,7 +72,7 @@ function launch(t, cwd, command, args) {
 export async function startServer(t, { auth = false, flags = [] } = {}) {
   const dir = mkdtempSync(join(root, "node-"));
   const http = await freeAddress();
-  const args = ["--listen", await freeAddress(), "--http", http, "--log-level", "error", ...flags];
+  const args = ["--listen", await freeAddress(), "--http", http, ...FLAGS, ...flags];
   const headers = { "Content-Type": "application/json" };
   if (auth) {
     writeFileSync(join(dir, "users.acl"), USERS, { mode: 0o600 });
@@ -91,9 +93,11 @@ export async function startServer(t, { auth = false, flags = [] } = {}) {
       return text && JSON.parse(text);
     },
     info: (key) => server.call("GET", path(key)),
+    get: (key, resource) => server.call("GET", `${path(key)}/${resource}`),
     create: (key, capacity, settings) => server.call("PUT", path(key), { capacity, ...settings }),
     post: (key, action, body) => server.call("POST", `${path(key)}/${action}`, body),
-    acquire: (key, holder, options) => server.post(key, "acquire", { holder, lease_ms: 600_000, ...options }),
+    acquire: (key, holder, options) =>
+      server.post(key, "acquire", { holder, label: holder, lease_ms: 600_000, ...options }),
     async enqueue(key, holder, options) {
       const { waiters } = await server.info(key);
       server.acquire(key, holder, { wait_ms: 600_000, ...options }).catch(() => {}); // fails when the server stops
@@ -114,6 +118,7 @@ export async function startCluster(t, options) {
 
 export async function startRedisMode(t) {
   const port = await freePort();
-  launch(t, root, "redis-server", ["--bind", HOST, "--port", port, "--save", ""]);
-  return startServer(t, { flags: ["--redis", `redis://${HOST}:${port}`] });
+  const killRedis = launch(t, root, "redis-server", ["--bind", HOST, "--port", port, "--save", ""]);
+  const server = await startServer(t, { flags: ["--redis", `redis://${HOST}:${port}`] });
+  return Object.assign(server, { killRedis });
 }

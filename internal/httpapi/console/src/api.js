@@ -4,10 +4,11 @@ const CREDENTIALS = "semserver.credentials";
 const TIMEOUT_MS = 10_000;
 const SERVER_CACHE_MS = 1000;
 const MAX_PAGES = 10;
+const MAX_ROWS = 200;
 
 let lastChange = 0;
 
-/** Emits "unauthorized" when the server requires credentials or rejects them. */
+/** Emits "unauthorized" when the server requires credentials or rejects them, and "change" after a change. */
 export const events = new EventTarget();
 
 /**
@@ -27,7 +28,7 @@ async function request(method, path, body) {
     signOut();
     events.dispatchEvent(new Event("unauthorized"));
   }
-  const result = await response.json();
+  const result = response.status === 204 ? {} : await response.json();
   if (!response.ok) throw Object.assign(new Error(result.message), { status: response.status, code: result.code });
   return { ...result, time };
 }
@@ -38,7 +39,15 @@ function read(path, query) {
   return request("GET", `${path}?${new URLSearchParams({ ...query, cached })}`);
 }
 
-const change = (method, path, body) => request(method, path, body).finally(() => (lastChange = Date.now()));
+/** Even a request that fails may have changed something. */
+async function change(method, path, body) {
+  try {
+    return await request(method, path, body);
+  } finally {
+    lastChange = Date.now();
+    events.dispatchEvent(new Event("change"));
+  }
+}
 
 export function signIn(user, password) {
   const bytes = new TextEncoder().encode(`${user}:${password}`);
@@ -58,13 +67,54 @@ export async function listSemaphores() {
     cursor = page.next_cursor;
     if (!cursor) break;
   }
-  return { semaphores, truncated: Boolean(cursor) };
+  return { semaphores, truncated: Boolean(cursor), time: Date.now() };
 }
 
+/**
+ * Searches the listings ("holders", "waiters") for rows whose ID, label or group contains text, in any case.
+ * It returns the rows of each listing, and in `incomplete` whether that listing may have more.
+ */
+export async function search(path, listings, text) {
+  const result = { incomplete: {}, time: Date.now() };
+  const match = `*${[...text].map(globFor).join("")}*`;
+  for (const listing of listings) {
+    const rows = [];
+    let cursor;
+    for (let i = 0; i < MAX_PAGES; i++) {
+      const page = await read(`${path}/${listing}`, { match, count: MAX_ROWS, ...(cursor && { cursor }) });
+      rows.push(...page[listing]);
+      cursor = page.next_cursor;
+      if (!cursor || rows.length >= MAX_ROWS) break;
+    }
+    result[listing] = rows;
+    result.incomplete[listing] = Boolean(cursor);
+  }
+  return result;
+}
+
+/** Returns a pattern that matches one character. Patterns match bytes, so only ASCII letters can have either case. */
+function globFor(character) {
+  if (/[a-z]/i.test(character)) return `[${character.toLowerCase()}${character.toUpperCase()}]`;
+  return character.replace(/[*?[\]\\]/, "\\$&");
+}
+
+export const health = () => request("GET", "/v1/health");
+export const history = (path) => read(`${path}/history`);
 export const listNodes = () => read("/v1/nodes");
-export const overview = (path) => read(`${path}/overview`, { count: 200 });
-export const resize = (path, capacity) => change("POST", `${path}/resize`, { capacity });
-export const pause = (path, ms) => change("POST", `${path}/pause`, { duration_ms: ms });
+export const overview = (path) => read(`${path}/overview`, { count: MAX_ROWS });
+export const create = (path, settings) => change("PUT", path, settings);
+export const setGroup = (path, group, settings) => change("POST", `${path}/groups`, { group, ...settings });
+export const cancel = (path, { holder }) => change("POST", `${path}/cancel`, { holder });
+
+/** Pauses a group, or the whole semaphore if group is undefined. 0 ends the pause. */
+export const pause = (path, ms, group) => change("POST", `${path}/pause`, { duration_ms: ms, group });
+
+/** The API requires a capacity. If changes has none, this reads the current one, which the page may not know yet. */
+export async function resize(path, changes) {
+  const capacity = changes.capacity ?? (await request("GET", path)).capacity;
+  return change("POST", `${path}/resize`, { ...changes, capacity });
+}
+
 export const remove = (path, force) => change("DELETE", `${path}?force=${force}`);
 
 /**

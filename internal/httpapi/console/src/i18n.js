@@ -23,8 +23,15 @@ export function formatDuration(ms) {
   return pair(s / 86400, day, (s / 3600) % 24, hour);
 }
 
-/** Like formatDuration, but keeps fractions of a second. */
-export const formatSetting = (ms) => (ms % 1000 ? formatNumber(ms) + t.units.millisecond : formatDuration(ms));
+/** Like formatDuration, but keeps fractions of a short time, as in "250ms" and "1.2s". */
+export function formatMeasured(ms) {
+  if (ms < 1000) return formatNumber(Number(ms.toPrecision(3))) + t.units.millisecond;
+  if (ms < 10_000) return formatNumber(Math.round(ms / 100) / 10) + t.units.second;
+  return formatDuration(ms);
+}
 
-/** Formats a rate or a budget, as in "950 / 1m 00s". */
-export const formatRate = (amount, periodMs) => `${formatNumber(amount)} / ${formatSetting(periodMs)}`;
+/** Formats a timestamp as the local time of day. */
+export const formatTime = new Intl.DateTimeFormat(language, { timeStyle: "medium", hourCycle: "h23" }).format;
+
+/** Stands for a value that is absent or unknown. */
+export const NONE = "–";

@@ -1,9 +1,10 @@
 import { render } from "preact";
 import { useRef, useState } from "preact/hooks";
 import * as api from "./api.js";
-import { Badge, PollStatus } from "./components/basics.jsx";
+import { PollStatus } from "./components/basics.jsx";
 import { useEvent, usePoll } from "./hooks.js";
 import { language, t } from "./i18n.js";
+import { HealthBadge, HealthBanner, useHealth } from "./views/health.jsx";
 import { Nodes } from "./views/Nodes.jsx";
 import { Semaphore } from "./views/Semaphore.jsx";
 import { Semaphores } from "./views/Semaphores.jsx";
@@ -14,28 +15,46 @@ import "./styles/table.css";
 
 function App() {
   const [session, setSession] = useState(); // undefined while connecting, null while signed out
-  const [route, setRoute] = useState(location.hash);
-  const main = useRef();
   useEvent(api.events, "unauthorized", () => setSession(null));
+  if (session) return <Console session={session} onSignIn={() => setSession(null)} />;
+  return <Page>{session === null ? <SignIn onSession={setSession} /> : <Connect onSession={setSession} />}</Page>;
+}
+
+function Console({ session, onSignIn }) {
+  const [route, setRoute] = useState(location.hash);
+  useEvent(window, "hashchange", () => setRoute(location.hash));
+  const mayListNodes = session.mode !== "redis" && session.permissions.includes("sem.node|list");
+  const health = useHealth(mayListNodes);
+  return (
+    <Page
+      navigation={<Navigation {...{ session, route, health, mayListNodes, onSignIn }} />}
+      alert={<HealthBanner health={health} linked={mayListNodes && route !== "#/nodes"} />}
+    >
+      <View key={route} route={route} session={session} />
+    </Page>
+  );
+}
+
+function Page({ navigation, alert, children }) {
+  const main = useRef();
   useEvent(window, "hashchange", () => {
-    setRoute(location.hash);
     main.current.focus();
     scrollTo(0, 0);
   });
-
   return (
     <>
-      <header class="topbar">
-        <a class="brand" href="./">
-          <img src="assets/icon.svg" alt="" width="22" height="22" />
-          semserver
-        </a>
-        {session && <Navigation session={session} route={route} onSignIn={() => setSession(null)} />}
+      <header>
+        <div class="topbar">
+          <a class="brand" href="./">
+            <img src="assets/icon.svg" alt="" width="22" height="22" />
+            semserver
+          </a>
+          {navigation}
+        </div>
+        {alert}
       </header>
       <main ref={main} tabindex="-1">
-        {session === undefined && <Connect onSession={setSession} />}
-        {session === null && <SignIn onSession={setSession} />}
-        {session && <View key={route} route={route} session={session} />}
+        {children}
       </main>
     </>
   );
@@ -47,11 +66,11 @@ function Connect({ onSession }) {
 
 function View({ route, session }) {
   if (route === "#/nodes") return <Nodes />;
-  if (/^#\/semaphores\/[^/\\?#]+$/.test(route)) return <Semaphore path={route.replace("#", "/v1")} />;
-  return <Semaphores />;
+  if (/^#\/semaphores\/[^/\\?#]+$/.test(route)) return <Semaphore path={route.replace("#", "/v1")} session={session} />;
+  return <Semaphores session={session} />;
 }
 
-function Navigation({ session: { user, anonymous, mode, permissions }, route, onSignIn }) {
+function Navigation({ session: { user, anonymous }, route, health, mayListNodes, onSignIn }) {
   function signOut() {
     api.signOut();
     location.reload();
@@ -63,14 +82,14 @@ function Navigation({ session: { user, anonymous, mode, permissions }, route, on
         <a href="#/" aria-current={route !== "#/nodes"}>
           {t.semaphores}
         </a>
-        {mode !== "redis" && permissions.includes("sem.node|list") && (
+        {mayListNodes && (
           <a href="#/nodes" aria-current={route === "#/nodes"}>
             {t.nodes}
           </a>
         )}
+        <HealthBadge health={health} />
       </nav>
       <div class="row end">
-        {mode === "redis" && <Badge>{t.redisMode}</Badge>}
         <span class="muted">{user}</span>
         <button class="small" onClick={anonymous ? onSignIn : signOut}>
           {anonymous ? t.signIn : t.signOut}

@@ -1,28 +1,30 @@
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import { useEvent } from "../hooks.js";
-import { language, t } from "../i18n.js";
-import { Card } from "./basics.jsx";
+import { formatTime, language, NONE } from "../i18n.js";
 
-const MIN_SPAN_MS = 60_000;
-const SERIES = [
-  { field: "capacity", label: t.capacity, color: "--control", dash: [4, 4] },
-  { field: "in_use", label: t.inUse, color: "--accent", filled: true },
-  { field: "waiters", label: t.waiters, color: "--queue" },
-];
+/** Below this distance between two labels of the time axis, they need seconds. */
+const MINUTE_MS = 60_000;
+
 const darkMode = matchMedia("(prefers-color-scheme: dark)");
-const formatTime = new Intl.DateTimeFormat(language, { timeStyle: "medium", hourCycle: "h23" }).format;
-const formatCount = new Intl.NumberFormat(language, { notation: "compact" }).format;
+const formatMinute = new Intl.DateTimeFormat(language, { timeStyle: "short", hourCycle: "h23" }).format;
 const css = (property) => getComputedStyle(document.body).getPropertyValue(property);
 
-/** Plots the samples of one semaphore. */
-export function Chart({ samples }) {
+/**
+ * Plots fields of samples over the time span [from, to]. A field that is null or absent is a gap. A series is
+ * { field, label, color, dash }, and series must not change. format formats a value. With whole, the axis has no
+ * fractions. The legend shows the last sample, or the one under the pointer in any chart of the page.
+ */
+export function Chart({ title, series, format, whole, samples, span }) {
   const container = useRef();
   const plot = useRef();
+  const [pointed, setPointed] = useState(null);
 
   useEffect(() => {
-    plot.current = new uPlot(options(container.current.getBoundingClientRect()), null, container.current);
+    const { width, height } = container.current.getBoundingClientRect();
+    const hooks = { setCursor: [({ cursor }) => setPointed(cursor.idx)] };
+    plot.current = new uPlot({ width, height, hooks, ...options(series, format, whole) }, null, container.current);
     const observer = new ResizeObserver(([entry]) => plot.current.setSize(entry.contentRect));
     observer.observe(container.current);
     return () => {
@@ -32,51 +34,66 @@ export function Chart({ samples }) {
   }, []);
   useEffect(() => {
     const column = (field) => samples.map((sample) => sample[field] ?? null);
-    plot.current.setData([column("time"), ...SERIES.map(({ field }) => column(field))]);
-  });
+    plot.current.setData([column("time_ms"), ...series.map(({ field }) => column(field))], false);
+    plot.current.setScale("x", { min: span[0], max: span[1] });
+  }, [samples, ...span]);
   useEvent(darkMode, "change", () => plot.current?.redraw());
 
-  const legend = SERIES.map(({ label, color }) => (
-    <span class="legend" style={{ "--series": `var(${color})` }}>
-      {label}
-    </span>
-  ));
+  const shown = samples[pointed] ?? samples.at(-1);
   return (
-    <Card title={t.activity} aside={legend}>
-      <div ref={container} class="chart" role="img" aria-label={t.chartLabel} />
-    </Card>
+    <figure aria-label={title}>
+      <figcaption class="row">
+        {title}
+        <span class="end">
+          {samples[pointed] && <small class="muted">{formatTime(shown.time_ms)}</small>}
+          {series.map(({ field, label, color }) => (
+            <span class="legend" style={{ "--series": `var(${color})` }}>
+              {label} <b>{typeof shown[field] === "number" ? format(shown[field]) : NONE}</b>
+            </span>
+          ))}
+        </span>
+      </figcaption>
+      <div ref={container} class="chart" aria-hidden="true" />
+    </figure>
   );
 }
 
-function options({ width, height }) {
+/** Returns the indexes of the values that have no neighbor. A line cannot show them. */
+function isolated(plot, seriesIndex) {
+  const values = plot.data[seriesIndex];
+  const alone = (i) => values[i] !== null && (values[i - 1] ?? null) === null && (values[i + 1] ?? null) === null;
+  return [...values.keys()].filter(alone);
+}
+
+function options(series, format, whole) {
   const axis = { font: `11px ${css("font-family")}`, stroke: () => css("--muted"), ticks: { show: false } };
+  const timeLabels = (_plot, ticks, _axis, _space, step) => ticks.map(step < MINUTE_MS ? formatTime : formatMinute);
+  const wholeSteps = [...Array(16).keys()].flatMap((exponent) => [1, 2, 5].map((digit) => digit * 10 ** exponent));
   return {
-    width,
-    height,
     ms: 1,
+    padding: [10, 12, 0, 0],
     legend: { show: false },
-    cursor: { show: false },
-    scales: {
-      x: { range: ({ data: [times] }) => [Math.min(times[0] ?? Infinity, Date.now() - MIN_SPAN_MS), Date.now()] },
-      y: { range: (_plot, _min, max) => [0, Math.max(4, max * 1.1)] },
-    },
+    cursor: { y: false, drag: { x: false }, bind: { dblclick: () => null }, sync: { key: "history" } },
+    scales: { y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.15 : 1] } },
     axes: [
-      { ...axis, size: 26, space: 90, grid: { show: false }, values: (_, ticks) => ticks.map(formatTime) },
+      { ...axis, size: 24, space: 64, grid: { show: false }, values: timeLabels },
       {
         ...axis,
-        size: 40,
+        ...(whole && { incrs: wholeSteps }),
+        size: 56,
+        space: 22,
         grid: { width: 1, stroke: () => css("--line") },
-        values: (_, ticks) => ticks.map((n) => (Number.isInteger(n) ? formatCount(n) : "")),
+        values: (_plot, ticks) => ticks.map((value) => format(value)),
       },
     ],
     series: [
       {},
-      ...SERIES.map(({ color, dash, filled }) => ({
+      ...series.map(({ color, dash }) => ({
         dash,
         width: 1.5,
         stroke: () => css(color),
-        fill: () => (filled ? `${css(color)}1f` : null),
-        points: { show: (plot) => plot.data[0].length === 1 },
+        fill: () => (dash ? null : `${css(color)}1f`),
+        points: { show: false, size: 4, fill: () => css(color), filter: isolated },
       })),
     ],
   };

@@ -1,12 +1,21 @@
 import { t } from "../i18n.js";
 import { Badge } from "./basics.jsx";
 
-/** Says whether a semaphore grants permits now, and if not, why. */
+/** Says whether a semaphore grants permits now, and if not, why. It is never green while a request waits. */
 export function Status({ semaphore: s }) {
   if (s.paused_ms > 0) return <Badge tone="danger">{t.paused}</Badge>;
-  if (s.in_use > s.capacity) return <Badge tone="warning">{t.overCapacity}</Badge>;
-  if (s.available === 0) return <Badge tone="warning">{t.full}</Badge>;
-  if (s.wait_reason === "budget") return <Badge tone="warning">{t.budgetSpent}</Badge>;
-  if (s.next_start_ms > 0) return <Badge tone="warning">{t.rateLimited}</Badge>;
+  if (s.waiters > 0) return <Badge tone="warning">{waitStatus(s)}</Badge>;
+  if (s.available === 0) return <Badge tone="info">{fullStatus(s)}</Badge>;
+  if (s.next_start_ms > 0) return <Badge tone="info">{t.throttled}</Badge>;
   return s.in_use > 0 ? <Badge tone="good">{t.active}</Badge> : <Badge>{t.idle}</Badge>;
+}
+
+function waitStatus(s) {
+  if (s.wait_reason !== "capacity") return t.waitStatus[s.wait_reason] ?? s.wait_reason;
+  return s.available === 0 ? fullStatus(s) : t.tooFewFree;
+}
+
+function fullStatus({ in_use, capacity }) {
+  if (in_use > capacity) return t.overCapacity;
+  return in_use === capacity ? t.full : t.noneFree;
 }

@@ -1,14 +1,18 @@
 import { useState } from "preact/hooks";
 import { formatNumber, t } from "../i18n.js";
 
+/** Returns a comparison that puts the row with the largest value first. */
+export const largest = (value) => (a, b) => value(b) - value(a);
+
 /**
  * A paged table. A column is { label, cell, kind, compare, order }: cell renders a row, and kind is a class from
  * table.css. A column with compare is sortable, largest first unless order is "ascending". Falsy columns are omitted.
- * The field rowKey identifies a row, which keeps its focus and selection across updates.
+ * The field rowKey identifies a row, which keeps its focus and selection across updates. sortedBy is the label of
+ * the column that sorts at first. Without it, the rows keep their order.
  */
-export function Table({ columns, rows, rowKey, truncated, pageSize = 10 }) {
+export function Table({ columns, rows, rowKey, truncated, sortedBy, pageSize = 10 }) {
   columns = columns.filter(Boolean);
-  const [sortLabel, setSortLabel] = useState(columns[0].label);
+  const [sortLabel, setSortLabel] = useState(sortedBy);
   const [requestedPage, setPage] = useState(0);
   const sortColumn = columns.find((column) => column.compare && column.label === sortLabel);
   const sorted = sortColumn ? rows.toSorted(sortColumn.compare) : rows;

@@ -1,5 +1,6 @@
-import { useEffect, useState } from "preact/hooks";
-import { formatDuration, formatNumber, t } from "../i18n.js";
+import { useContext, useEffect, useState } from "preact/hooks";
+import { StaleSince } from "../hooks.js";
+import { formatDuration, formatNumber, formatTime, t } from "../i18n.js";
 
 /** The heading of a view. It also sets the title of the tab. */
 export function Heading({ title, children }) {
@@ -20,7 +21,7 @@ export function Card({ title, count, aside, children }) {
       <header class="row">
         <h2>{title}</h2>
         {count > 0 && <Badge>{formatNumber(count)}</Badge>}
-        <div class="end muted">{aside}</div>
+        <div class="row end muted">{aside}</div>
       </header>
       {children}
     </section>
@@ -33,9 +34,9 @@ export function Badge({ tone = "muted", children }) {
 
 export function Banner({ tone = "danger", children }) {
   return (
-    <p class={`banner ${tone}`} role="alert">
+    <div class={`banner ${tone}`} role="alert">
       {children}
-    </p>
+    </div>
   );
 }
 
@@ -48,11 +49,11 @@ export function Empty({ title, children }) {
   );
 }
 
-export function Stat({ label, children }) {
+export function Stat({ label, tone, children }) {
   return (
     <div>
       <dt>{label}</dt>
-      <dd>{children}</dd>
+      <dd class={tone}>{children}</dd>
     </div>
   );
 }
@@ -62,38 +63,65 @@ export function Name({ text }) {
   return <bdi title={text}>{text}</bdi>;
 }
 
-export function Usage({ used, capacity }) {
+/** A bar that is full at capacity. limit is the text for the capacity. */
+export function Usage({ used, capacity, limit = formatNumber(capacity) }) {
   const percent = Math.min(100, (100 * used) / Math.max(1, capacity));
   return (
     <div class="usage">
       <div class="track">
-        <div class="fill" style={{ width: `${percent}%` }} />
+        <div class={used >= capacity ? "fill full" : "fill"} style={{ width: `${percent}%` }} />
       </div>
       <span>
-        {formatNumber(used)} <span class="muted">/ {formatNumber(capacity)}</span>
+        {formatNumber(used)} <span class="muted">/ {limit}</span>
       </span>
     </div>
   );
 }
 
-/** A duration that runs between polls: up since a timestamp, or down until one. */
+export function Search({ label, onSearch }) {
+  return (
+    <input type="search" placeholder={label} aria-label={label} onInput={(event) => onSearch(event.target.value)} />
+  );
+}
+
+/** A duration that runs between polls: up since a timestamp, or down until one. It stops while its data is stale. */
 export function Clock({ since, until }) {
-  const read = () => formatDuration(until ? until - Date.now() : Date.now() - since);
+  const staleSince = useContext(StaleSince);
+  function read() {
+    const now = staleSince ?? Date.now();
+    return formatDuration(until ? until - now : now - since);
+  }
   const [, setShown] = useState();
   useEffect(() => {
     const timer = setInterval(() => setShown(read()), 250);
     return () => clearInterval(timer);
-  }, [since, until]);
+  }, [since, until, staleSince]);
   return <span role="timer">{read()}</span>;
 }
 
 /** Explains why a poll has no current data. It renders nothing while all is well. */
-export function PollStatus({ poll: { data, error } }) {
-  if (!error) return !data && <Empty>{t.loading}</Empty>;
-  if (error.status < 500) return <Banner>{error.message}</Banner>;
+export function PollStatus({ poll: { data, error, stale } }) {
+  if (!stale) return !data && <Empty>{t.loading}</Empty>;
+  if (error?.status < 500) return <Banner>{error.message}</Banner>;
   return (
     <Banner tone="warning">
-      <strong>{t.reconnecting}</strong> {data && t.stale} {error.status ? error.message : t.unreachable}
+      <strong>{data ? t.stale(formatTime(data.time)) : t.noData}</strong>{" "}
+      {error?.status ? t.serverSays(error.message) : t.unreachable} {t.retrying}
     </Banner>
+  );
+}
+
+/** Shows the data of a poll, which children renders. Stale data loses its colors, and its clocks stop. */
+export function Polled({ poll, children }) {
+  const { data, stale } = poll;
+  return (
+    <>
+      <PollStatus poll={poll} />
+      {data && (
+        <StaleSince.Provider value={stale ? data.time : undefined}>
+          <div class={stale ? "stack stale" : "stack"}>{children(data)}</div>
+        </StaleSince.Provider>
+      )}
+    </>
   );
 }

@@ -1,29 +1,44 @@
 import * as api from "../api.js";
-import { Badge, Heading, Name, PollStatus } from "../components/basics.jsx";
+import { Badge, Heading, Name, Polled } from "../components/basics.jsx";
 import { Table } from "../components/Table.jsx";
 import { usePoll } from "../hooks.js";
-import { formatNumber, t } from "../i18n.js";
+import { formatDuration, formatNumber, NONE, t } from "../i18n.js";
 
 const TONES = { leader: "good", candidate: "warning", unreachable: "danger" };
-const nameOf = (node) => node.label || node.id;
-const byName = (a, b) => nameOf(a).localeCompare(nameOf(b));
+export const nodeName = (node) => node.label || node.id;
+const byName = (a, b) => nodeName(a).localeCompare(nodeName(b));
+const known = (value, format) => (value === null || value < 0 ? NONE : format(value));
 
 const COLUMNS = [
   {
     label: t.node,
     kind: "name",
     cell: (n) => (
-      <div class="row">
-        <Name text={nameOf(n)} />
-        {n.self && <Badge>{t.self}</Badge>}
-      </div>
+      <>
+        <Name text={nodeName(n)} /> {n.self && <Badge>{t.self}</Badge>} {!n.voter && <Badge>{t.nonvoter}</Badge>}
+        {n.label && (
+          <small class="muted">
+            <Name text={n.id} />
+          </small>
+        )}
+      </>
     ),
   },
   { label: t.role, kind: "medium", cell: (n) => <Badge tone={TONES[n.role]}>{t.roles[n.role] ?? n.role}</Badge> },
-  { label: t.voting, kind: "medium", cell: (n) => (n.voter ? t.voter : t.nonvoter) },
-  { label: t.address, kind: "wide", cell: (n) => <Name text={n.client_address || "–"} /> },
-  { label: t.peerAddress, kind: "wide", cell: (n) => <Name text={n.address || "–"} /> },
-  { label: t.applied, kind: "number", cell: (n) => (n.applied_index < 0 ? "–" : formatNumber(n.applied_index)) },
+  { label: t.uptime, kind: "number", cell: (n) => known(n.uptime_ms, formatDuration) },
+  { label: t.lag, kind: "number short", cell: (n) => known(n.lag, formatNumber) },
+  { label: t.version, kind: "medium", cell: (n) => <Name text={n.version || NONE} /> },
+  { label: t.applied, kind: "number", cell: (n) => known(n.applied_index, formatNumber) },
+  {
+    label: t.addresses,
+    kind: "full text",
+    cell: (n) => (
+      <>
+        <div>{n.client_address || NONE}</div>
+        <small class="muted">{n.address}</small>
+      </>
+    ),
+  },
 ];
 
 export function Nodes() {
@@ -31,12 +46,22 @@ export function Nodes() {
   return (
     <>
       <Heading title={t.nodes} />
-      <PollStatus poll={poll} />
-      {poll.data && (
-        <div class="card">
-          <Table columns={COLUMNS} rows={poll.data.nodes.toSorted(byName)} rowKey="id" />
-        </div>
-      )}
+      <Polled poll={poll}>{(cluster) => <List {...cluster} />}</Polled>
     </>
+  );
+}
+
+function List({ nodes, quorum }) {
+  const advice = quorum ? t.unreachableAdvice : t.noQuorumAdvice;
+  const versions = new Set(nodes.filter((node) => node.reachable).map((node) => node.version));
+  return (
+    <div class="card">
+      <Table columns={COLUMNS} rows={nodes.toSorted(byName)} rowKey="id" />
+      <footer class="stack notes">
+        {nodes.some((node) => node.role === "unreachable") && <p class="danger">{advice}</p>}
+        {versions.size > 1 && <p class="warning">{t.mixedVersions}</p>}
+        <p>{t.nodesHint}</p>
+      </footer>
+    </div>
   );
 }

@@ -1,129 +1,142 @@
-import { useState } from "preact/hooks";
 import * as api from "../api.js";
-import { Card, Clock, Empty, Heading, PollStatus, Stat } from "../components/basics.jsx";
-import { Chart } from "../components/Chart.jsx";
-import { Confirm } from "../components/Confirm.jsx";
+import { Card, Clock, Empty, Heading, Polled, Stat } from "../components/basics.jsx";
+import { useDialog } from "../components/Dialog.jsx";
 import { Status } from "../components/Status.jsx";
-import { record, samplesOf } from "../history.js";
 import { usePoll } from "../hooks.js";
-import { formatNumber, formatRate, formatSetting, t } from "../i18n.js";
+import { formatMeasured, formatNumber, NONE, t } from "../i18n.js";
+import { averageHold } from "../reasons.js";
+import { bucketText, semaphoreSettings, toForm } from "../settings.js";
 import * as actions from "./actions.jsx";
-import { Groups, Holders, Queue } from "./listings.jsx";
+import { Causes } from "./Causes.jsx";
+import { Charts, Events, useHistory } from "./history.jsx";
+import { Clients, Groups } from "./listings.jsx";
 
-async function load(path) {
-  const data = await api.overview(path);
-  record([data.semaphore]);
-  return data;
-}
+export function Semaphore({ path, session }) {
+  const poll = usePoll(() => api.overview(path));
+  const history = useHistory(path);
+  const [dialog, open] = useDialog();
+  const deleted = poll.error?.code === "NOSEM";
 
-export function Semaphore({ path }) {
-  const poll = usePoll(() => load(path));
-  if (poll.error?.code === "NOSEM") {
-    return (
-      <div class="card">
-        <Empty>
-          <Heading title={t.notFound} />
-          {t.notFoundHint}
-          <a href="#/">{t.back}</a>
-        </Empty>
-      </div>
-    );
-  }
+  // The history is still there when the semaphore is gone, or cannot be read.
+  const onlyHistory = deleted || (poll.stale && !poll.data);
+  const remembered = history.data?.samples.length > 0 || history.data?.events.length > 0;
   return (
     <>
-      <PollStatus poll={poll} />
-      {poll.data && <Overview {...poll.data} refresh={poll.refresh} />}
+      {deleted ? (
+        <NotFound />
+      ) : (
+        <Polled poll={poll}>
+          {(overview) => <Overview overview={overview} history={history} session={session} open={open} />}
+        </Polled>
+      )}
+      {onlyHistory && remembered && (
+        <>
+          {!deleted && <Heading title={nameIn(path)} />}
+          <Charts history={history} name={nameIn(path)} session={session} />
+          <Events history={history} />
+        </>
+      )}
+      {dialog}
     </>
   );
 }
 
-function Overview({ semaphore, holders, waiters, groups, permissions, time, refresh }) {
-  const [action, setAction] = useState();
-  const may = (command) => permissions.includes(command);
-  const grouped = [holders, waiters, groups].some((rows) => rows?.some((row) => row.group));
-  const budgeted = semaphore.budget > 0 || groups?.some((group) => group.budget > 0);
-  const shared = { time, grouped, budgeted };
-  const button = (action) => (
-    <button class={action.tone} onClick={() => setAction(action)}>
-      {action.verb}
-    </button>
-  );
-  const onRelease = may("sem.release") && ((grant) => setAction(actions.release(semaphore, grant)));
-  const togglePause = semaphore.paused_ms > 0 ? actions.resume : actions.pause;
+/** Unlike decodeURIComponent, this accepts bytes that are not UTF-8. */
+const nameIn = (path) =>
+  new URLSearchParams(`name=${path.split("/").at(-1).replace(/[+&]/g, encodeURIComponent)}`).get("name");
 
-  function closeDialog() {
-    setAction(null);
-    refresh();
-  }
+function NotFound() {
+  return (
+    <div class="card">
+      <Empty>
+        <Heading title={t.notFound} />
+        {t.notFoundHint}
+        <a href="#/">{t.back}</a>
+      </Empty>
+    </div>
+  );
+}
+
+function Overview({ overview, history, session, open }) {
+  const { semaphore, groups, permissions, time } = overview;
+  const { mode } = session;
+  const may = (permission) => permissions.includes(permission);
+
+  // A button in a row has the row's name in its accessible name.
+  const button = (action, text = action.verb, rowName) =>
+    may(action.permission) && (
+      <button class={action.tone} aria-label={rowName && `${text} ${rowName}`} onClick={() => open(action)}>
+        {text}
+      </button>
+    );
+
+  // Every busy semaphore has the default group. It is listed only if it has company, or something of its own.
+  const isPlain = (g) => g.group === "" && g.limit < 0 && g.weight === 1 && g.rate < 0 && g.budget < 0 && !g.paused_ms;
+  const grouped = groups && !groups.every(isPlain);
 
   return (
     <>
       <Heading title={semaphore.name}>
         <Status semaphore={semaphore} />
-        {semaphore.next_start_ms > 0 && (
-          <span class="muted">
-            {t.resumesIn} <Clock until={time + semaphore.next_start_ms} />
-          </span>
-        )}
         <div class="row end">
-          {may("sem.resize") && button(actions.resize(semaphore))}
-          {may("sem.pause") && button(togglePause(semaphore))}
-          {may("sem.delete") && button(actions.remove(semaphore, may("sem.delete|force")))}
+          {button(actions.edit(semaphore, mode), t.editSettings)}
+          {!grouped && mode !== "redis" && button(actions.addGroup(semaphore), t.addGroup)}
+          {button(actions.togglePause(semaphore))}
+          {button(actions.remove(semaphore, may("sem.delete|force")))}
         </div>
       </Heading>
+      <Causes overview={overview} history={history.data} mode={mode} button={button} />
       <Stats {...semaphore} time={time} />
+      {grouped && <Groups {...overview} may={may} button={button} />}
+      <Charts history={history} name={semaphore.name} session={session} />
       <div class="split">
-        <Chart samples={samplesOf(semaphore.path)} />
-        <Details semaphore={semaphore} />
+        <Events history={history} />
+        <Details semaphore={semaphore} mode={mode} />
       </div>
-      {groups && grouped && <Groups rows={groups} total={semaphore.groups} capacity={semaphore.capacity} time={time} />}
-      {holders && <Holders rows={holders} total={semaphore.holders} {...shared} onRelease={onRelease} />}
-      {waiters && <Queue rows={waiters} total={semaphore.waiters} {...shared} />}
-      {action && <Confirm {...action} onClose={closeDialog} />}
+      <Clients {...overview} may={may} button={button} />
     </>
   );
 }
 
 function Stats({ in_use, capacity, available, waiters, oldest_wait_ms, time }) {
+  const tone = waiters > 0 && "warning";
   return (
     <dl class="card stats">
       <Stat label={t.inUse}>
         {formatNumber(in_use)} <span class="muted">/ {formatNumber(capacity)}</span>
       </Stat>
       <Stat label={t.available}>{formatNumber(available)}</Stat>
-      <Stat label={t.waiters}>{formatNumber(waiters)}</Stat>
-      <Stat label={t.longestWait}>{waiters ? <Clock since={time - oldest_wait_ms} /> : "–"}</Stat>
+      <Stat label={t.waiters} tone={tone}>
+        {formatNumber(waiters)}
+      </Stat>
+      <Stat label={t.longestWait} tone={tone}>
+        {waiters ? <Clock since={time - oldest_wait_ms} /> : NONE}
+      </Stat>
     </dl>
   );
 }
 
-function Details({ semaphore }) {
+function Details({ semaphore, mode }) {
   const entry = (label, text) => (
     <>
       <dt>{label}</dt>
       <dd>{text}</dd>
     </>
   );
-  // A setting that is off is -1.
-  const fact = (label, value, format = formatNumber) => value >= 0 && entry(label, format(value));
+  const settings = toForm(semaphoreSettings(mode), semaphore);
+  for (const name of ["rate", "budget"]) settings[name] &&= bucketText(semaphore, name);
+  const hold = averageHold(semaphore);
   return (
     <Card title={t.details}>
+      <dl class="facts">{Object.entries(settings).map(([name, text]) => text && entry(t.setting[name], text))}</dl>
       <dl class="facts">
-        {semaphore.wait_reason !== "none" && entry(t.waitReason, t.waitReasons[semaphore.wait_reason])}
-        {fact(t.lease, semaphore.lease_ms, formatSetting)}
-        {fact(t.maxLease, semaphore.max_lease_ms, formatSetting)}
-        {fact(t.maxHold, semaphore.max_hold_ms, formatSetting)}
-        {fact(t.rate, semaphore.rate, (rate) => formatRate(rate, semaphore.rate_period_ms))}
-        {fact(t.rateBurst, semaphore.rate_burst)}
-        {fact(t.budget, semaphore.budget, (budget) => formatRate(budget, semaphore.budget_period_ms))}
-        {fact(t.budgetBurst, semaphore.budget_burst)}
         {semaphore.budget > 0 && entry(t.budgetAvailable, formatNumber(semaphore.budget_available))}
-        {fact(t.groupLimit, semaphore.group_limit)}
-        {fact(t.maxWaiters, semaphore.max_waiters)}
-        {fact(t.grants, semaphore.grants_immediate + semaphore.grants_waited)}
-        {fact(t.timeouts, semaphore.wait_timeouts)}
-        {fact(t.expirations, semaphore.expirations)}
-        {semaphore.quarantined > 0 && fact(t.quarantined, semaphore.quarantined)}
+        {semaphore.quarantined > 0 && entry(t.quarantined, formatNumber(semaphore.quarantined))}
+        {entry(t.grants, formatNumber(semaphore.grants_immediate + semaphore.grants_waited))}
+        {hold !== undefined && entry(t.averageHold, formatMeasured(hold))}
+        {entry(t.refused, formatNumber(semaphore.refused))}
+        {entry(t.timeouts, formatNumber(semaphore.wait_timeouts))}
+        {entry(t.expirations, formatNumber(semaphore.expirations))}
       </dl>
     </Card>
   );

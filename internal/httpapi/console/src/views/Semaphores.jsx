@@ -1,14 +1,24 @@
 import { useState } from "preact/hooks";
 import * as api from "../api.js";
-import { Banner, Empty, Heading, Name, PollStatus, Stat, Usage } from "../components/basics.jsx";
+import { Banner, Empty, Heading, Name, Polled, Search, Stat, Usage } from "../components/basics.jsx";
+import { useDialog } from "../components/Dialog.jsx";
 import { Status } from "../components/Status.jsx";
-import { Table } from "../components/Table.jsx";
-import { record, samplesOf } from "../history.js";
+import { largest, Table } from "../components/Table.jsx";
 import { POLL_INTERVAL_MS, usePoll } from "../hooks.js";
-import { formatDuration, formatNumber, language, t } from "../i18n.js";
+import { formatDuration, formatNumber, language, NONE, t } from "../i18n.js";
+import * as actions from "./actions.jsx";
 
 const collator = new Intl.Collator(language, { numeric: true });
-const largest = (value) => (a, b) => value(b) - value(a);
+const byName = (a, b) => collator.compare(a.name, b.name);
+
+/**
+ * The longest wait comes first, then a pause. Waits count in whole seconds, so that the short ones of a healthy
+ * semaphore do not shuffle the rows.
+ */
+function urgency({ waiters, oldest_wait_ms, paused_ms }) {
+  if (waiters > 0) return 2 + Math.floor(oldest_wait_ms / 1000);
+  return paused_ms > 0 ? 1 : 0;
+}
 
 const COLUMNS = [
   {
@@ -19,57 +29,50 @@ const COLUMNS = [
         <Name text={s.name} />
       </a>
     ),
-    compare: (a, b) => collator.compare(a.name, b.name),
+    compare: byName,
     order: "ascending",
   },
+  { label: t.status, kind: "long", cell: (s) => <Status semaphore={s} /> },
   {
     label: t.usage,
     kind: "bar",
     cell: (s) => <Usage used={s.in_use} capacity={s.capacity} />,
     compare: largest((s) => s.in_use / Math.max(1, s.capacity)),
   },
-  { label: t.status, kind: "medium", cell: (s) => <Status semaphore={s} /> },
   { label: t.waiters, kind: "number", cell: (s) => formatNumber(s.waiters), compare: largest((s) => s.waiters) },
   {
     label: t.longestWait,
     kind: "number medium",
-    cell: (s) => (s.waiters ? formatDuration(s.oldest_wait_ms) : "–"),
-    compare: largest((s) => s.oldest_wait_ms),
+    cell: (s) => (s.waiters ? formatDuration(s.oldest_wait_ms) : NONE),
+    compare: largest(urgency),
   },
 ];
-
-async function load() {
-  const data = await api.listSemaphores();
-  // Semaphores that stay idle get no history, to save memory.
-  record(data.semaphores.filter((s) => s.in_use > 0 || s.waiters > 0 || samplesOf(s.path).length > 0));
-  return data;
-}
 
 /** The server reads every semaphore in the list, so a long list is updated less often. */
 const intervalAfter = ({ semaphores }) => POLL_INTERVAL_MS * Math.max(1, semaphores.length / 1000);
 
-export function Semaphores() {
-  const poll = usePoll(load, intervalAfter);
+export function Semaphores({ session }) {
+  const poll = usePoll(api.listSemaphores, intervalAfter);
   const [filter, setFilter] = useState("");
+  const [dialog, open] = useDialog();
+  const create = actions.create(session.mode);
   return (
     <>
       <Heading title={t.semaphores}>
-        <input
-          class="end"
-          type="search"
-          placeholder={t.filter}
-          aria-label={t.filter}
-          onInput={(event) => setFilter(event.target.value.toLowerCase())}
-        />
+        <div class="row end">
+          <Search label={t.filter} onSearch={setFilter} />
+          {session.permissions.includes(create.permission) && (
+            <button onClick={() => open(create)}>{t.newSemaphore}</button>
+          )}
+        </div>
       </Heading>
-      <PollStatus poll={poll} />
-      {poll.data?.truncated && <Banner tone="muted">{t.truncated(formatNumber(poll.data.semaphores.length))}</Banner>}
-      {poll.data && <List semaphores={poll.data.semaphores} filter={filter} />}
+      <Polled poll={poll}>{(list) => <List {...list} filter={filter.trim().toLowerCase()} />}</Polled>
+      {dialog}
     </>
   );
 }
 
-function List({ semaphores, filter }) {
+function List({ semaphores, truncated, filter }) {
   if (semaphores.length === 0) {
     return (
       <div class="card">
@@ -80,19 +83,31 @@ function List({ semaphores, filter }) {
       </div>
     );
   }
-  const rows = semaphores.filter((s) => s.name.toLowerCase().includes(filter));
-  const total = (field) => formatNumber(rows.reduce((sum, s) => sum + s[field], 0));
-  const longestWait = Math.max(0, ...rows.map((s) => s.oldest_wait_ms));
+  const rows = semaphores.filter((s) => s.name.toLowerCase().includes(filter)).sort(byName);
+  const queued = rows.filter((s) => s.waiters > 0);
+  const longestWait = Math.max(0, ...queued.map((s) => s.oldest_wait_ms));
+  const tone = queued.length > 0 && "warning";
   return (
     <>
+      {truncated && <Banner tone="muted">{t.truncated(formatNumber(semaphores.length))}</Banner>}
       <dl class="card stats">
         <Stat label={t.semaphores}>{formatNumber(rows.length)}</Stat>
-        <Stat label={t.inUse}>{total("in_use")}</Stat>
-        <Stat label={t.waiters}>{total("waiters")}</Stat>
-        <Stat label={t.longestWait}>{longestWait ? formatDuration(longestWait) : "–"}</Stat>
+        <Stat label={t.withWaiters} tone={tone}>
+          {formatNumber(queued.length)}
+        </Stat>
+        <Stat label={t.waiters} tone={tone}>
+          {formatNumber(queued.reduce((sum, s) => sum + s.waiters, 0))}
+        </Stat>
+        <Stat label={t.longestWait} tone={tone}>
+          {queued.length > 0 ? formatDuration(longestWait) : NONE}
+        </Stat>
       </dl>
       <div class="card">
-        {rows.length ? <Table columns={COLUMNS} rows={rows} rowKey="path" pageSize={50} /> : <Empty>{t.noMatch}</Empty>}
+        {rows.length ? (
+          <Table columns={COLUMNS} rows={rows} rowKey="path" sortedBy={t.longestWait} pageSize={50} />
+        ) : (
+          <Empty>{t.noMatch}</Empty>
+        )}
       </div>
     </>
   );

@@ -1,42 +1,198 @@
-// The changes that a user can make to a semaphore. Each function returns the properties of a Confirm dialog.
+// The changes that a user can make. Each function returns the properties of a Dialog, and the permission they need.
 import * as api from "../api.js";
+import { Field } from "../components/Dialog.jsx";
 import { t } from "../i18n.js";
+import { clientName, groupName } from "../reasons.js";
+import {
+  changes,
+  checkLeases,
+  groupSettings,
+  InputError,
+  parseDuration,
+  semaphoreSettings,
+  toForm,
+} from "../settings.js";
 
-export const release = ({ path }, grant) => ({
-  verb: t.release,
-  title: t.releaseTitle(grant.holder),
-  hint: t.releaseHint,
-  tone: "danger",
-  async run() {
-    const { released } = await api.release(path, grant);
-    if (!released) throw Object.assign(new Error(t.notHeld), { status: 410 });
+/** The inputs of a form, with their first texts. The one that is named by focus gets the focus. */
+function Inputs({ texts, placeholders = {}, focus }) {
+  return (
+    <div class="fields">
+      {Object.entries(texts).map(([name, text]) => (
+        <Field
+          name={name}
+          label={t.setting[name]}
+          hint={t.settingHint[name]}
+          defaultValue={text}
+          placeholder={placeholders[name]}
+          autofocus={name === focus}
+        />
+      ))}
+    </div>
+  );
+}
+
+export function create(mode) {
+  const settings = semaphoreSettings(mode);
+  const empty = toForm(settings, {});
+  const { capacity, ...optional } = empty;
+  return {
+    permission: "sem.create",
+    verb: t.create,
+    title: t.newSemaphore,
+    hint: t.createHint,
+    wide: true,
+    fields: (
+      <>
+        <Inputs texts={{ name: "", capacity }} />
+        <h3>{t.optionalSettings}</h3>
+        <Inputs texts={optional} />
+      </>
+    ),
+    async run(form) {
+      const name = form.name.trim();
+      if (name === "") throw new InputError(t.required, "name");
+      if (name === "." || name === "..") throw new InputError(t.invalidName, "name");
+      if (form.capacity.trim() === "") throw new InputError(t.required, "capacity");
+      const body = changes(settings, empty, form);
+      checkLeases(form);
+
+      const path = `/v1/semaphores/${encodeURIComponent(name)}`;
+      await api.create(path, body);
+      location.hash = path.replace("/v1", "#");
+    },
+  };
+}
+
+export function edit(semaphore, mode, focus) {
+  const settings = semaphoreSettings(mode);
+  const before = toForm(settings, semaphore);
+  return {
+    permission: "sem.resize",
+    verb: t.save,
+    title: t.editTitle(semaphore.name),
+    hint: t.editHint,
+    wide: true,
+    fields: <Inputs texts={before} focus={focus} />,
+    async run(form) {
+      const body = changes(settings, before, form);
+      checkLeases(form);
+      if (Object.keys(body).length > 0) await api.resize(semaphore.path, body);
+    },
+  };
+}
+
+const groupDefaults = ({ group_limit }) => ({ limit: group_limit > 0 ? group_limit : t.noLimit, weight: 1 });
+
+export function addGroup(semaphore) {
+  const settings = groupSettings(semaphore);
+  const empty = toForm(settings, {});
+  return {
+    permission: "sem.group",
+    verb: t.save,
+    title: t.addGroup,
+    hint: t.addGroupHint,
+    wide: true,
+    fields: (
+      <>
+        <Inputs texts={{ group: "" }} />
+        <Inputs texts={empty} placeholders={groupDefaults(semaphore)} />
+      </>
+    ),
+    async run(form) {
+      const group = form.group.trim();
+      if (group === "") throw new InputError(t.required, "group");
+      const body = changes(settings, empty, form);
+      if (Object.keys(body).length === 0) throw new InputError(t.noGroupSetting);
+      await api.setGroup(semaphore.path, group, body);
+    },
+  };
+}
+
+export function editGroup(semaphore, group, focus) {
+  const settings = groupSettings(semaphore);
+  const before = toForm(settings, group);
+  return {
+    permission: "sem.group",
+    verb: t.save,
+    title: t.editGroupTitle(groupName(group)),
+    hint: t.editGroupHint,
+    wide: true,
+    fields: <Inputs texts={before} placeholders={groupDefaults(semaphore)} focus={focus} />,
+    async run(form) {
+      // The API can remove a limit or a weight only by removing all settings. The request then sets the others again.
+      const reset = ["limit", "weight"].some((name) => before[name] !== "" && form[name].trim() === "");
+      const body = reset
+        ? { reset, ...changes(settings, toForm(settings, {}), form) }
+        : changes(settings, before, form);
+      if (Object.keys(body).length > 0) await api.setGroup(semaphore.path, group.group, body);
+    },
+  };
+}
+
+/** Pauses a group, or without one the whole semaphore. */
+export const pause = ({ name, path }, group) => ({
+  permission: "sem.pause",
+  verb: t.pause,
+  title: group ? t.pauseGroupTitle(groupName(group)) : t.pauseTitle(name),
+  hint: t.pauseHint,
+  fields: <Field name="duration" label={t.duration} hint={t.durationHint} defaultValue="1m" />,
+  async run(form) {
+    const ms = parseDuration(form.duration.trim(), "duration");
+    if (ms === 0) throw new InputError(t.invalidDuration, "duration");
+    await api.pause(path, ms, group?.group);
   },
 });
 
-export const resize = ({ name, path, capacity }) => ({
-  verb: t.resize,
-  title: t.resizeTitle(name),
-  hint: t.resizeHint,
-  fields: <NumberField label={t.capacity} name="capacity" min="0" defaultValue={capacity} />,
-  run: (form) => api.resize(path, Number(form.capacity)),
-});
-
-export const pause = ({ name, path }) => ({
-  verb: t.pause,
-  title: t.pauseTitle(name),
-  hint: t.pauseHint,
-  fields: <NumberField label={t.seconds} name="seconds" min="1" defaultValue="60" />,
-  run: (form) => api.pause(path, form.seconds * 1000),
-});
-
-export const resume = ({ name, path }) => ({
+/** Ends the pause of a group, or without one that of the whole semaphore. */
+export const resume = ({ name, path }, group) => ({
+  permission: "sem.pause",
   verb: t.resume,
-  title: t.resumeTitle(name),
+  title: group ? t.resumeGroupTitle(groupName(group)) : t.resumeTitle(name),
   hint: t.resumeHint,
-  run: () => api.pause(path, 0),
+  run: () => api.pause(path, 0, group?.group),
 });
+
+export const togglePause = (semaphore, group) =>
+  (group ?? semaphore).paused_ms > 0 ? resume(semaphore, group) : pause(semaphore, group);
+
+export const release = ({ path }, grant) => ({
+  permission: "sem.release",
+  verb: t.release,
+  title: t.releaseTitle(clientName(grant)),
+  hint: t.releaseHint,
+  tone: "danger",
+  fields: <HolderID {...grant} />,
+  async run() {
+    const { released } = await api.release(path, grant);
+    if (!released) throw new InputError(t.notHeld);
+  },
+});
+
+export const cancel = ({ path }, waiter) => ({
+  permission: "sem.cancel",
+  verb: t.cancelWait,
+  dismiss: t.keepWaiting,
+  title: t.cancelTitle(clientName(waiter)),
+  hint: t.cancelHint,
+  tone: "danger",
+  fields: <HolderID {...waiter} />,
+  async run() {
+    const { canceled } = await api.cancel(path, waiter);
+    if (!canceled) throw new InputError(t.notWaiting);
+  },
+});
+
+/** Several holders can have the same label, so a confirmation also shows the ID. */
+function HolderID({ holder }) {
+  return (
+    <p>
+      <span class="muted">{t.holderID}</span> <code>{holder}</code>
+    </p>
+  );
+}
 
 export const remove = ({ name, path }, mayForce) => ({
+  permission: "sem.delete",
   verb: t.delete,
   title: t.deleteTitle(name),
   hint: t.deleteHint,
@@ -52,12 +208,3 @@ export const remove = ({ name, path }, mayForce) => ({
     location.hash = "#/";
   },
 });
-
-function NumberField({ label, ...input }) {
-  return (
-    <label>
-      {label}
-      <input type="number" required onFocus={(event) => event.target.select()} {...input} />
-    </label>
-  );
-}

@@ -1,95 +1,212 @@
-// The tables of one semaphore. Durations in their rows are relative to `time`.
-import { Card, Clock, Empty, Name, Usage } from "../components/basics.jsx";
-import { Table } from "../components/Table.jsx";
-import { formatNumber, formatRate, formatSetting, t } from "../i18n.js";
+// The tables of one semaphore. Durations in their rows are relative to `time`. `button` renders the button of an action.
+import { useState } from "preact/hooks";
+import * as api from "../api.js";
+import { Badge, Card, Clock, Empty, Name, Polled, Search, Usage } from "../components/basics.jsx";
+import { largest, Table } from "../components/Table.jsx";
+import { usePoll, useSettled } from "../hooks.js";
+import { formatNumber, NONE, t } from "../i18n.js";
+import { clientName, groupName, groupReason, looksStuck } from "../reasons.js";
+import { bucketText, durationText } from "../settings.js";
+import * as actions from "./actions.jsx";
 
-const HOLDER = { label: t.holder, kind: "name", cell: (row) => <Name text={row.holder} /> };
-const LABEL = { label: t.label, kind: "wide muted", cell: (row) => <Name text={row.label} /> };
-const GROUP = { label: t.group, cell: (row) => <Name text={row.group || t.defaultGroup} /> };
-const PERMITS = { label: t.permits, kind: "number", cell: (row) => formatNumber(row.permits) };
-const COST = { label: t.cost, kind: "number", cell: (row) => formatNumber(row.cost) };
-const PRIORITY = { label: t.priority, kind: "number", cell: (row) => formatSetting(row.priority_ms) };
+const CLIENT = {
+  label: t.label,
+  kind: "name",
+  cell: (row) => (
+    <>
+      <Name text={clientName(row)} />
+      {row.label && (
+        <small class="muted">
+          <Name text={row.holder} />
+        </small>
+      )}
+    </>
+  ),
+};
+const GROUP = { label: t.group, kind: "word", cell: (row) => <Name text={groupName(row)} /> };
+const PERMITS = { label: t.permits, kind: "number short", cell: (row) => formatNumber(row.permits) };
+const COST = { label: t.cost, kind: "number short", cell: (row) => formatNumber(row.cost) };
 
-/** Fills a cell that has no value. */
-const NONE = "–";
+/** Shows the holders and the queue, or those rows of them that match a search. */
+export function Clients(props) {
+  const { holders, waiters, groups = [], semaphore } = props;
+  const [typed, setTyped] = useState("");
+  const text = useSettled(typed.trim());
+  if (!holders && !waiters) return null;
 
-export function Holders({ rows, total, time, grouped, budgeted, onRelease }) {
-  const releaseButton = (grant) => (
-    <button class="small" aria-label={`${t.release} ${grant.holder}`} onClick={() => onRelease(grant)}>
-      {t.release}
-    </button>
+  const rows = [...(holders ?? []), ...(waiters ?? [])];
+  const shared = {
+    ...props,
+    grouped: groups.some((group) => group.group) || rows.some((row) => row.group),
+    costed: [semaphore, ...groups].some((owner) => owner.budget > 0) || rows.some((row) => row.cost > 1),
+    positions: positionsOf(waiters ?? []),
+  };
+  return (
+    <>
+      <div class="toolbar row">
+        <h2>{t.whoHasIt}</h2>
+        <Search label={t.search} onSearch={setTyped} />
+      </div>
+      <div class={text ? "stack searched" : "stack"}>
+        {text ? <Matches key={text} text={text} {...shared} /> : <Both {...shared} />}
+      </div>
+    </>
   );
+}
+
+/** The server searches, because the page has only the first rows of each listing. */
+function Matches({ text, ...props }) {
+  const listings = ["holders", "waiters"].filter((listing) => props[listing]);
+  const poll = usePoll(() => api.search(props.semaphore.path, listings, text));
+  return <Polled poll={poll}>{(found) => <Both {...props} {...found} />}</Polled>;
+}
+
+function Both(props) {
+  return (
+    <>
+      {props.holders && <Holders {...props} />}
+      {props.waiters && <Queue {...props} />}
+    </>
+  );
+}
+
+/** Maps the holder of each waiter to its position in its group. waiters must be the start of the queue. */
+function positionsOf(waiters) {
+  const lengths = new Map();
+  const positions = new Map();
+  for (const { holder, group } of waiters) {
+    lengths.set(group, (lengths.get(group) ?? 0) + 1);
+    positions.set(holder, lengths.get(group));
+  }
+  return positions;
+}
+
+/** Formats slots as in "0–2, 7". A holder that uses Redis directly has none. */
+const slotsText = (slots) => slots.map(({ first, last }) => (first === last ? first : `${first}–${last}`)).join(", ");
+
+function Holders({ semaphore, holders, incomplete, time, grouped, costed, may, button }) {
+  function held(row) {
+    const clock = <Clock since={time - row.held_ms} />;
+    return looksStuck(semaphore, row) ? <Badge tone="warning">{clock}</Badge> : clock;
+  }
   const columns = [
-    HOLDER,
-    LABEL,
+    CLIENT,
     grouped && GROUP,
-    { label: t.token, kind: "wide medium muted", cell: (row) => <code>{row.token}</code> },
     PERMITS,
-    budgeted && COST,
-    { label: t.held, kind: "number", cell: (row) => <Clock since={time - row.held_ms} /> },
+    { label: t.slots, kind: "number", cell: (row) => <Name text={slotsText(row.slots) || NONE} /> },
+    costed && COST,
+    { label: t.token, kind: "wide medium optional muted", cell: (row) => <code>{row.token}</code> },
+    { label: t.held, kind: "number", cell: held, compare: largest((row) => row.held_ms) },
     {
       label: t.expiresIn,
       kind: "number",
       cell: (row) => (row.remaining_ms < 0 ? t.never : <Clock until={time + row.remaining_ms} />),
     },
-    onRelease && { label: t.actions, kind: "action", cell: releaseButton },
+    may("sem.release") && {
+      label: t.actions,
+      kind: "action",
+      cell: (row) => button(actions.release(semaphore, row), t.release, row.holder),
+    },
   ];
-  const oldestFirst = rows.toSorted((a, b) => a.token - b.token);
-  return <Listing title={t.holders} empty={t.noHolders} columns={columns} rows={oldestFirst} total={total} />;
+  return (
+    <Listing
+      title={t.holders}
+      empty={t.noHolders}
+      columns={columns}
+      rows={holders}
+      sortedBy={t.held}
+      total={semaphore.holders}
+      search={incomplete && { incomplete: incomplete.holders }}
+    />
+  );
 }
 
-export function Queue({ rows, total, time, grouped, budgeted }) {
-  const lengths = new Map();
-  const numbered = rows.map((row) => {
-    const position = (lengths.get(row.group) ?? 0) + 1;
-    lengths.set(row.group, position);
-    return { ...row, position };
-  });
+function Queue({ semaphore, waiters, incomplete, positions, time, grouped, costed, may, button }) {
   const columns = [
-    { label: t.position, kind: "position muted", cell: (row) => row.position },
-    HOLDER,
-    LABEL,
+    CLIENT,
     grouped && GROUP,
+    { label: t.position, kind: "number short", cell: (row) => positions.get(row.holder) ?? NONE },
     PERMITS,
-    budgeted && COST,
-    rows.some((row) => row.priority_ms > 0) && PRIORITY,
+    costed && COST,
+    {
+      label: t.priority,
+      kind: "number short",
+      cell: (row) => (row.priority_ms ? durationText(row.priority_ms) : NONE),
+    },
     { label: t.waited, kind: "number", cell: (row) => <Clock since={time - row.waited_ms} /> },
     { label: t.timesOutIn, kind: "number", cell: (row) => <Clock until={time + row.remaining_ms} /> },
-  ];
-  const aside = grouped && t.queueHint;
-  return <Listing title={t.queue} aside={aside} empty={t.noWaiters} columns={columns} rows={numbered} total={total} />;
-}
-
-export function Groups({ rows, total, capacity, time }) {
-  // Few groups have these values, so a column appears only if a row has one.
-  const optional = (field, label, cell, kind = "medium") =>
-    rows.some((row) => row[field] > 0) && { label, kind, cell: (row) => (row[field] > 0 ? cell(row) : NONE) };
-  const columns = [
-    { ...GROUP, kind: "name" },
-    {
-      label: t.usage,
-      kind: "bar",
-      cell: (row) => <Usage used={row.in_use} capacity={row.limit < 0 ? capacity : row.limit} />,
+    may("sem.cancel") && {
+      label: t.actions,
+      kind: "action",
+      cell: (row) => button(actions.cancel(semaphore, row), t.cancel, row.holder),
     },
-    { label: t.waiters, kind: "number", cell: (row) => formatNumber(row.waiters) },
-    optional("waiters", t.waitReason, (row) => t.waitReasons[row.wait_reason] ?? NONE),
-    { label: t.limit, kind: "number", cell: (row) => (row.limit < 0 ? t.noLimit : formatNumber(row.limit)) },
-    { label: t.weight, kind: "number", cell: (row) => row.weight },
-    optional("rate", t.rate, (row) => formatRate(row.rate, row.rate_period_ms)),
-    optional("budget", t.budget, (row) => formatRate(row.budget, row.budget_period_ms)),
-    optional("paused_ms", t.pauseEndsIn, (row) => <Clock until={time + row.paused_ms} />, "number"),
   ];
-  const byName = rows.toSorted((a, b) => a.group.localeCompare(b.group));
-  return <Listing title={t.groups} columns={columns} rows={byName} rowKey="group" total={total} />;
+  return (
+    <Listing
+      title={t.queue}
+      aside={grouped && t.queueHint}
+      empty={t.noWaiters}
+      columns={columns}
+      rows={waiters}
+      total={semaphore.waiters}
+      search={incomplete && { incomplete: incomplete.waiters }}
+    />
+  );
 }
 
-function Listing({ title, aside, empty, columns, rows, total, rowKey = "holder" }) {
+export function Groups({ semaphore, groups, may, button }) {
+  function reason(row) {
+    if (row.waiters === 0 && row.paused_ms === 0) return NONE;
+    // A paused group turns requests away even if none of them waits.
+    const group = row.waiters > 0 ? row : { ...row, wait_reason: "pause" };
+    return <span class="warning">{groupReason(semaphore, group)}</span>;
+  }
+  function buttons(row) {
+    const toggle = actions.togglePause(semaphore, row);
+    return (
+      <>
+        {button(toggle, toggle.verb, groupName(row))}{" "}
+        {button(actions.editGroup(semaphore, row), t.edit, groupName(row))}
+      </>
+    );
+  }
+  function limits(row) {
+    const parts = [
+      row.weight !== 1 && `${t.setting.weight} ${row.weight}`,
+      row.rate > 0 && `${t.setting.rate} ${bucketText(row, "rate")}`,
+      row.budget > 0 && `${t.setting.budget} ${bucketText(row, "budget")}`,
+    ].filter(Boolean);
+    return parts.length > 0 ? parts.map((part) => <div>{part}</div>) : NONE;
+  }
+  function usage({ in_use, limit }) {
+    if (limit >= 0) return <Usage used={in_use} capacity={limit} />;
+    return <Usage used={in_use} capacity={semaphore.capacity} limit={t.noLimit} />;
+  }
+  const columns = [
+    { ...GROUP, kind: "name medium" },
+    { label: t.usageOfLimit, kind: "bar", cell: usage },
+    { label: t.waiters, kind: "number short", cell: (row) => formatNumber(row.waiters) },
+    { label: t.waitReason, kind: "wide text", cell: reason },
+    { label: t.settings, kind: "wide long text", cell: limits },
+    (may("sem.group") || may("sem.pause")) && { label: t.actions, kind: "action medium", cell: buttons },
+  ];
+
+  // The groups that wait come first. Within each half, the order is by name, so that rows stay where they are.
+  const rows = groups.toSorted((a, b) => (b.waiters > 0) - (a.waiters > 0) || a.group.localeCompare(b.group));
+  const add = button(actions.addGroup(semaphore), t.addGroup);
+  return <Listing title={t.groups} aside={add} columns={columns} rows={rows} rowKey="group" total={semaphore.groups} />;
+}
+
+/** search is given if rows are the result of one. It is incomplete if the server has more rows to look at. */
+function Listing({ title, aside, empty, rows, total, search, rowKey = "holder", ...table }) {
+  const truncated = search ? search.incomplete : total > rows.length;
+  if (search) aside = search.incomplete ? t.someMatches(rows.length) : t.matches(rows.length);
   return (
     <Card title={title} count={total} aside={aside}>
       {rows.length ? (
-        <Table columns={columns} rows={rows} rowKey={rowKey} truncated={total > rows.length} />
+        <Table rows={rows} rowKey={rowKey} truncated={truncated} {...table} />
       ) : (
-        <Empty>{empty}</Empty>
+        <Empty>{search ? t.noSearchMatch : empty}</Empty>
       )}
     </Card>
   );

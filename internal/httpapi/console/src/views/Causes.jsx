@@ -1,0 +1,58 @@
+import { formatDuration, formatNumber, t } from "../i18n.js";
+import { causes } from "../reasons.js";
+import * as actions from "./actions.jsx";
+import { eventText } from "./history.jsx";
+
+/** The table of groups has the reason of every group. */
+const MAX_CAUSES = 3;
+
+/** An older change is unlikely to be the cause. */
+const RECENT_MS = 3_600_000;
+
+/** Answers why requests wait, and offers the changes that would help. It renders nothing if none waits. */
+export function Causes({ overview, history, mode, button }) {
+  const { semaphore } = overview;
+  const found = causes(overview);
+  if (found.length === 0) return null;
+
+  function remedyButton({ edit, resume, release, cancel, group }) {
+    if (release) return button(actions.release(semaphore, release), t.remedy.release);
+    if (cancel) return button(actions.cancel(semaphore, cancel), t.remedy.cancel);
+    if (resume) return button(actions.resume(semaphore, group), t.remedy.resume);
+    if (group) return button(actions.editGroup(semaphore, group, edit), t.remedy.editGroup);
+    return button(actions.edit(semaphore, mode, edit), t.remedy[edit]);
+  }
+
+  const notes = [
+    found.length > MAX_CAUSES && t.moreCauses(found.length - MAX_CAUSES),
+    semaphore.lost_node_waiters > 0 && t.lostNodeWaiters(semaphore.lost_node_waiters),
+  ].filter(Boolean);
+  return (
+    <section class="card causes" aria-label={t.why}>
+      {found.slice(0, MAX_CAUSES).map(({ key, group, waiters, title, facts, advice, remedies }) => (
+        <article key={key}>
+          <div class="count">
+            <strong>{formatNumber(waiters)}</strong> {t.waiting}
+          </div>
+          <div class="text">
+            <h2>{title}</h2>
+            <p>{facts.filter(Boolean).join(t.sentenceGap)}</p>
+            {history && <LastChange history={history} group={group} />}
+            <p class="muted">{advice}</p>
+          </div>
+          <div class="remedies">{remedies.map(remedyButton)}</div>
+        </article>
+      ))}
+      {notes.length > 0 && <footer>{notes.join(t.sentenceGap)}</footer>}
+    </section>
+  );
+}
+
+/** Shows the last recent change of the semaphore's settings, or of the group's. Many incidents begin with one. */
+function LastChange({ history: { events, now_ms }, group }) {
+  const event = events.findLast(
+    (event) => event.type === "resized" || (event.type === "group_changed" && event.group === group?.group),
+  );
+  if (!event || now_ms - event.time_ms > RECENT_MS) return null;
+  return <p>{t.lastChange(formatDuration(now_ms - event.time_ms), eventText(event))}</p>;
+}

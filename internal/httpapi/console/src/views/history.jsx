@@ -1,0 +1,154 @@
+// What the server remembers of a semaphore. `history` is the result of useHistory.
+import { useMemo, useState } from "preact/hooks";
+import * as api from "../api.js";
+import { Badge, Card, Empty } from "../components/basics.jsx";
+import { Chart } from "../components/Chart.jsx";
+import { Table } from "../components/Table.jsx";
+import { usePoll } from "../hooks.js";
+import { formatDuration, formatMeasured, formatNumber, formatTime, language, t } from "../i18n.js";
+import { clientName, groupName } from "../reasons.js";
+import { durationText } from "../settings.js";
+
+const HISTORY_INTERVAL_MS = 5000;
+const MIN_SPAN_MS = 60_000;
+const RECENT_MS = 5 * 60_000;
+
+const formatCompact = new Intl.NumberFormat(language, { notation: "compact", maximumSignificantDigits: 4 }).format;
+const formatRate = new Intl.NumberFormat(language, { notation: "compact", maximumSignificantDigits: 3 }).format;
+
+const CHARTS = [
+  {
+    title: t.usage,
+    format: formatCompact,
+    whole: true,
+    series: [
+      { field: "in_use", label: t.chart.inUse, color: "--accent" },
+      { field: "capacity", label: t.setting.capacity, color: "--muted", dash: [4, 4] },
+    ],
+  },
+  { title: t.chart.queue, format: formatCompact, whole: true, series: [{ field: "waiters", color: "--queue" }] },
+  { title: t.chart.grants, format: formatRate, series: [{ field: "grants_per_second", color: "--good" }] },
+  { title: t.chart.wait, format: formatMeasured, series: [{ field: "wait_ms", color: "--queue" }] },
+];
+
+export function useHistory(path) {
+  const intervalAfter = () => HISTORY_INTERVAL_MS;
+  return usePoll(() => api.history(path), intervalAfter);
+}
+
+/** Inserts a sample without values wherever the server has missed one, so that no line bridges the gap. */
+function withGaps({ samples, interval_ms, now_ms }) {
+  // The legend shows the last sample, which must not pass for the present if the server has stopped sampling.
+  const stopped = now_ms - samples.at(-1)?.time_ms > 3 * interval_ms;
+  if (stopped) samples = [...samples, { time_ms: now_ms }];
+
+  return samples.flatMap((sample, i) => {
+    // If no wait has ended, there is no average. A 0 would suggest that a queue which stands still is fast.
+    if (sample.grants_per_second === 0 && sample.wait_ms === 0) sample = { ...sample, wait_ms: null };
+
+    const expected = samples[i - 1]?.time_ms + interval_ms;
+    return sample.time_ms > expected ? [{ time_ms: expected }, sample] : [sample];
+  });
+}
+
+export function Charts({ history: { data, error, stale }, name, session }) {
+  const [recentOnly, setRecentOnly] = useState(false);
+  const samples = useMemo(() => data && withGaps(data), [data]);
+  if (!data)
+    return (
+      <Card title={t.history}>
+        <Empty>{error?.status ? error.message : t.loading}</Empty>
+      </Card>
+    );
+
+  const recorded = Math.max(MIN_SPAN_MS, data.now_ms - (samples[0]?.time_ms ?? data.now_ms));
+  const span = [data.now_ms - (recentOnly ? Math.min(recorded, RECENT_MS) : recorded), data.now_ms];
+  const zoom = recorded > RECENT_MS && (
+    <button onClick={() => setRecentOnly(!recentOnly)}>{recentOnly ? t.chart.showAll : t.chart.showRecent}</button>
+  );
+  const unsampled = t.notRecording[data.recording];
+  return (
+    <Card title={t.history} aside={zoom}>
+      {samples.length > 0 ? (
+        <div class={stale ? "charts stale" : "charts"}>
+          {CHARTS.map((chart) => (
+            <Chart key={chart.title} {...chart} samples={samples} span={span} />
+          ))}
+        </div>
+      ) : (
+        <Empty>{unsampled ?? t.noSamples}</Empty>
+      )}
+      <footer>
+        {stale && <strong class="warning">{t.stale(formatTime(data.time))} </strong>}
+        {samples.length > 0 && unsampled} {t.historyHint}{" "}
+        {session.grafana_url ? <GrafanaLink url={session.grafana_url} name={name} /> : t.grafanaHint}
+      </footer>
+    </Card>
+  );
+}
+
+function GrafanaLink({ url, name }) {
+  const target = new URL(url, location.href);
+  target.searchParams.set("var-semaphore", name);
+  return (
+    <a class="link" href={target.href} target="_blank" rel="noreferrer">
+      {t.grafana}
+    </a>
+  );
+}
+
+const TONES = { expired: "warning", released: "danger", deleted: "danger" };
+
+function eventType({ type, paused_ms }) {
+  const shown = type === "paused" && !paused_ms ? "resumed" : type;
+  return <Badge tone={TONES[type]}>{t.eventTypes[shown] ?? type}</Badge>;
+}
+
+/** Formats a change of a setting, as in "Capacity 4 → 8". */
+function changeText({ setting, from, to }, type) {
+  const format = (value) => {
+    if (value < 0) return t.off;
+    return setting.endsWith("_ms") ? durationText(value) : formatNumber(value);
+  };
+  const label = t.setting[setting] ?? setting;
+  return type === "created" ? `${label} ${format(to)}` : `${label} ${format(from)} → ${format(to)}`;
+}
+
+/** Describes an event, apart from its time and type. */
+export function eventText(event) {
+  const { type, holder, group, count, permits, held_ms, paused_ms, changes = [], user } = event;
+  const parts = [
+    // Of a forced release in Redis mode, only the holder is known.
+    holder && (permits ? t.event.grant(clientName(event), permits, formatDuration(held_ms ?? 0)) : clientName(event)),
+    count > 0 && t.event.count(count),
+    (group || (group === "" && holder === undefined)) && t.event.group(groupName(event)),
+    paused_ms > 0 && t.event.pausedFor(formatDuration(paused_ms)),
+    ...changes.map((change) => changeText(change, type)),
+    user && t.event.by(user),
+  ];
+  return parts.filter(Boolean).join(" · ");
+}
+
+export function Events({ history: { data } }) {
+  const events = (data?.events ?? []).map((event, index) => ({ ...event, index })).reverse();
+  const when = ({ time_ms }) => (
+    <>
+      {formatTime(time_ms)} <span class="muted">{t.ago(formatDuration(data.now_ms - time_ms))}</span>
+    </>
+  );
+  const columns = [
+    { label: t.time, kind: "wide long", cell: when },
+    { label: t.eventType, kind: "medium", cell: eventType },
+    { label: t.details, kind: "full text", cell: eventText },
+  ];
+  return (
+    <Card title={t.events}>
+      {events.length > 0 ? (
+        <Table columns={columns} rows={events} rowKey="index" pageSize={5} />
+      ) : (
+        <Empty>{data ? t.noEvents : t.loading}</Empty>
+      )}
+      {data && !data.all_events && <footer>{t.someEvents}</footer>}
+    </Card>
+  );
+}

@@ -1,0 +1,119 @@
+// Stages incidents, and finds each cause as an operator would: from the first page, by following what stands out.
+import assert from "node:assert/strict";
+import {
+  browserTest,
+  button,
+  column,
+  field,
+  hasFocus,
+  holders,
+  says,
+  section,
+  shows,
+  signIn,
+  submit,
+} from "./browser.js";
+import { eventually, startCluster, startServer } from "./servers.js";
+
+/** Starts a server on which healthy semaphores precede all others by name. */
+async function startBusyServer(t) {
+  const server = await startServer(t);
+  for (const name of ["api", "backups", "ci"]) await server.acquire(name, "job", { capacity: 2 });
+  return server;
+}
+
+/** Checks the status of the first semaphore in the list, and opens it. It returns the page's explanation. */
+async function openFirst(page, status) {
+  await shows(column(page, "Status").first(), [status]);
+  await column(page, "Name").first().getByRole("link").click();
+  return section(page, "Why requests wait");
+}
+
+browserTest("a group at its limit", async (t, open) => {
+  const server = await startBusyServer(t);
+  await server.create("llm", 4);
+  await server.post("llm", "groups", { group: "acme", limit: 2 });
+  await server.acquire("llm", "other", { group: "globex" });
+  await server.acquire("llm", "first", { group: "acme", permits: 2 });
+  for (const holder of ["second", "third"]) await server.enqueue("llm", holder, { group: "acme" });
+
+  const page = await open(server);
+  const why = await openFirst(page, "Group at its limit");
+  await says(
+    why,
+    /2 waitingGroup “acme” is at its limit: it holds 2 of 2 permits\.1 permit is free, but only for other/,
+  );
+  await shows(column(page, "Why it waits"), ["At its limit: holds 2 of 2", "–"]);
+  await says(section(page, "Recent events"), /Group “acme” · Limit not set → 2/);
+  await says(why, /Last change, .* ago: Group “acme” · Limit not set → 2/);
+
+  // The remedy lets one waiter through. The other one then waits for the capacity.
+  await button(why, "Edit this group").click();
+  assert.ok(await hasFocus(field(page, "Limit")));
+  await page.keyboard.type("9\n");
+  await shows(holders(page), ["other", "first", "second"]);
+  await says(why, /1 waitingNo permit is free \(4 of 4 held\)/);
+  await shows(column(page, "Why it waits"), ["The semaphore has no free permit", "–"]);
+});
+
+browserTest("a stuck holder", async (t, open) => {
+  const server = await startBusyServer(t);
+  await server.acquire("exports", "7f3a", {
+    capacity: 2,
+    label: "nightly-export batch-7",
+    persist: true,
+    lease_ms: null,
+  });
+  for (let i = 0; i < 5; i++) {
+    await server.acquire("exports", "quick");
+    await server.post("exports", "release", { holder: "quick" });
+  }
+  await server.enqueue("exports", "report", { permits: 2 });
+  await server.enqueue("exports", "next");
+
+  const page = await open(server);
+  const why = await openFirst(page, "Large request waits");
+  await says(why, /“nightly-export batch-7”, has held 1 permit for .* Its lease never expires\.If it is stuck/);
+  await button(why, "Release its permits").click();
+  await says(page.getByRole("dialog"), /“nightly-export batch-7”.*7f3a/);
+  await submit(page, "Release");
+  await shows(holders(page), ["report"]);
+});
+
+browserTest("a dead leader, and then a lost quorum", async (t, open) => {
+  const servers = await startCluster(t, { auth: true });
+  await servers[0].acquire("db", "first", { capacity: 2 });
+  const { nodes } = await servers[0].call("GET", "/v1/nodes");
+  const leader = nodes.find((node) => node.role === "leader").label;
+  const [victim] = servers.splice(Number(leader.at(-1)), 1);
+  const admin = await open(servers[0]);
+  const viewer = await open(servers[0], "/semaphores/db");
+  await signIn(admin, "admin");
+  await signIn(viewer, "viewer");
+  await admin.getByText("3 of 3 nodes up").waitFor();
+  await shows(holders(viewer), ["first"]);
+
+  await victim.kill();
+  await says(admin.getByRole("alert"), new RegExp(`Node ${leader} cannot be reached.*one more failure stops it`));
+  await says(viewer.getByRole("alert"), /cannot be reached.*one more failure stops it/);
+  await admin.getByRole("link", { name: "View nodes" }).click();
+  await shows(column(admin.getByRole("row", { name: leader }), "Role"), ["Unreachable"]);
+  const successor = admin.getByRole("row").filter({ has: admin.getByText("Leader", { exact: true }) });
+  await says(column(successor, "Uptime"), /^\d+[sm]/);
+  await says(column(successor, "Version"), /\w/);
+  await shows(column(successor, "Lag"), ["0"]);
+  await eventually(() => servers[1].acquire("db", "second"));
+  await shows(holders(viewer), ["first", "second"]);
+
+  await servers[1].kill();
+  await says(viewer.getByRole("alert"), /No quorum.*needs 2 of its 3 nodes[^]*Out of date/);
+
+  // Somebody who arrives only now sees it too.
+  await admin.goto(`${servers[0].url}/#/`);
+  await admin.reload();
+  await says(admin.getByRole("alert"), /No quorum/);
+
+  await victim.start();
+  await says(admin.getByRole("alert"), /^Node node-\d cannot be reached/);
+  await shows(column(admin, "Name"), ["db"]);
+});
