@@ -45,7 +45,7 @@ var allowedImports = map[string][]string{
 	"client":                       {"/internal/backupfile", "/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"client/semhttp":               {"/client"},
 	"cmd/semserver": {
-		"/internal/budget", "/internal/flagonce", "/internal/httpapi", "/internal/loglimit", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/redisbackend", "/semaphore", "/server",
+		"/internal/budget", "/internal/flagonce", "/internal/httpapi", "/internal/loglimit", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/internal/semfile", "/redisbackend", "/semaphore", "/server",
 		"github.com/spf13/pflag", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 		"github.com/KimMachineGun/automemlimit", "github.com/dustin/go-humanize",
 	},
