@@ -175,11 +175,12 @@ func TestVoterWithoutLogReportsOnlyALostFounder(t *testing.T) {
 		s.waitLog(n[0], "cluster formed")
 		s.stop(n[0], n[1])
 		s.must(n[1].store.SetUint64([]byte("CurrentTerm"), 1)) // as if it had voted
+		n[1].cfg.patience = shortPatience
 		s.start(n[1])
 
-		time.Sleep(absencePatience - time.Second)
+		time.Sleep(shortPatience - time.Second)
 		equal(s, "errors during a reboot of the founder", n[1].log.Count(stuck), 0)
-		time.Sleep(time.Minute)
+		time.Sleep(shortPatience)
 		equal(s, "errors", n[1].log.Count(stuck), 1)
 
 		s.start(n[0])

@@ -73,6 +73,8 @@ type Config struct {
 	// [storage.ErrRemoved] or a problem that only the operator can fix. Stop must not call
 	// [Manager.Close], which may wait for the calling goroutine.
 	Stop func(reason error)
+
+	patience time.Duration // replaces absencePatience in tests, if it is not 0
 }
 
 // interval is the average time between two rounds of background work.

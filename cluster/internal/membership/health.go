@@ -144,6 +144,6 @@ func (a absences) check(h *peerHealth) {
 		if a[id] == nil {
 			a[id] = &absence{log: h.logger(id, string(s.Address))}
 		}
-		a[id].Persists(a[id].log, absencePatience, "node stays unreachable; start it, replace it, or remove it with semctl node remove")
+		a[id].Persists(a[id].log, h.self.patience, "node stays unreachable; start it, replace it, or remove it with semctl node remove")
 	}
 }

@@ -62,6 +62,9 @@ func TestFormerLeaderLogsRecovery(t *testing.T) {
 	})
 }
 
+// shortPatience saves simulating minutes of heartbeats.
+const shortPatience = 15 * time.Second
+
 func TestLastingOutageIsOneError(t *testing.T) {
 	for name, end := range map[string]func(s *sim, leader, absent *node){
 		"restart": func(s *sim, _, absent *node) { s.start(absent) },
@@ -72,13 +75,13 @@ func TestLastingOutageIsOneError(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(s *sim) {
-				n := s.newCluster(3)
+				n := s.newCluster(3, func(cfg *Config) { cfg.patience = shortPatience })
 				errorCount := func() int { return n[0].log.Count("level=ERROR") + n[1].log.Count("level=ERROR") }
 				s.stop(n[2])
-				time.Sleep(absencePatience - time.Second)
+				time.Sleep(shortPatience - time.Second)
 				equal(s, "errors during a reboot", errorCount(), 0)
 
-				time.Sleep(time.Minute)
+				time.Sleep(shortPatience)
 				equal(s, "errors", errorCount(), 1)
 				equal(s, "errors that name the node", n[0].log.Count(`semctl node remove" node=`+n[2].id()), 1)
 

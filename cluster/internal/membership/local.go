@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"strings"
@@ -35,6 +36,7 @@ type localNode struct {
 }
 
 func newLocalNode(cfg Config) *localNode {
+	cfg.patience = cmp.Or(cfg.patience, absencePatience)
 	n := &localNode{
 		Config:  cfg,
 		id:      cfg.Identity.Get().ID,

@@ -59,7 +59,7 @@ func (r *reconciler) checkLogArrives() {
 		r.noLog.End(r.self.Logger)
 		return
 	}
-	r.noLog.Persists(r.self.Logger, absencePatience,
+	r.noLog.Persists(r.self.Logger, r.self.patience,
 		"this node has voted but never received the log: if the node that formed the cluster is lost, empty the data directory",
 		"cluster", r.self.cluster())
 }
