@@ -32,7 +32,7 @@ linters:
         fsm: # a pure state machine
           files: ["**/fsm/*.go", "!$test"]
           list-mode: strict
-          allow: ["$gostd", "github.com/semserver/semserver/semaphore", "github.com/tidwall/btree", "github.com/tinylib/msgp"]
+          allow: ["$gostd", "github.com/semserver/semserver/internal/backupfile", "github.com/semserver/semserver/semaphore", "github.com/tidwall/btree", "github.com/tinylib/msgp"]
           deny:
             - { pkg: "os", desc: "the state machine must not do I/O" }
             - { pkg: "net", desc: "the state machine must not do I/O" }
@@ -60,7 +60,7 @@ linters:
         client: # imported by users, so keep its dependencies minimal
           files: ["**/client/*.go", "!$test"]
           list-mode: strict
-          allow: ["$gostd", "github.com/semserver/semserver/internal/resp", "github.com/semserver/semserver/semaphore", "golang.org/x/sys"]
+          allow: ["$gostd", "github.com/semserver/semserver/internal/backupfile", "github.com/semserver/semserver/internal/resp", "github.com/semserver/semserver/semaphore", "golang.org/x/sys"]
         httpapi:
           files: ["**/httpapi/*.go", "!$test"]
           deny:
