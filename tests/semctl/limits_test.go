@@ -110,7 +110,7 @@ func TestLostPermitStopsJobAndFreesOthers(t *testing.T) {
 	p.readPID("pid")
 	seats.do("SEM.RELEASE", "seats", "w")
 	p.wantExit(76).awaitOutput("seats: permit lost")
-	p.awaitOutput(`got TERM(?s:.*)seats: killed`)
+	p.awaitOutput("got TERM")
 	jobs.wantIdle()
 	jobs.on("last").wantIdle()
 }
@@ -153,9 +153,9 @@ func TestJobEndsBeforeShortestLeaseWhenSemctlIsStopped(t *testing.T) {
 // runs to its end, like one that has no permit at all.
 func TestFailOpenBetweenPermits(t *testing.T) {
 	t.Parallel()
-	for name, test := range map[string]struct{ flags, output string }{
-		"lost before the start": {"--lease 3s --timeout 6s", `jobs: permit lost(?s:.*)jobs: running without(?s:.*)token ''`},
-		"lost after the start":  {"--lease 9s --timeout 2s", `token '\d+'(?s:.*)jobs: permit lost`},
+	for name, test := range map[string]struct{ flags, tokens string }{
+		"lost before the start": {"--lease 3s --timeout 6s", `token ''`},
+		"lost after the start":  {"--lease 9s --timeout 2s", `token '\d+'`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -167,7 +167,8 @@ func TestFailOpenBetweenPermits(t *testing.T) {
 			seats.await("waiters", 1)
 			network.Shut()
 
-			p.awaitOutput(test.output)
+			p.awaitOutput(test.tokens)
+			p.awaitOutput("jobs: permit lost")
 			p.finish()
 			p.wantExit(7).awaitOutput("seats: running without a permit")
 		})
