@@ -283,6 +283,7 @@ paths:
     post:
       operationId: resize
       summary: Changes the capacity and the given settings (SEM.RESIZE).
+      description: An absent setting keeps its value, and 0 switches a setting off.
       parameters:
         - $ref: "#/components/parameters/name"
       requestBody:
