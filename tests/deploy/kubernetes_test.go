@@ -19,12 +19,12 @@ import (
 )
 
 // minReady stands for the chart's minReadySeconds. It is shorter, which makes a rolling update faster and harsher.
-const minReady = 2 * time.Second
+const minReady = time.Second
 
 // kubernetes imitates a namespace "test" with a release "semserver". It has these properties of the original:
 //
 //   - A new pod has a new IP address. A hosts file takes the place of DNS, and Go caches it for five seconds.
-//   - A rolling update replaces one pod at a time, and does not proceed while any pod is not ready.
+//   - A rolling update replaces one pod at a time from the highest number down, and stops at a pod that is not ready.
 //   - A claim that is deleted lives until its pod is gone.
 //   - The Service sends new connections only to pods that are ready.
 type kubernetes struct {
@@ -163,14 +163,12 @@ func (k *kubernetes) reconcile() {
 		}
 	}
 
-	for _, name := range names {
-		if !k.pods[name].readyFor(minReady) {
-			return
-		}
-	}
 	for _, name := range slices.Backward(names) {
-		if !reflect.DeepEqual(k.pods[name].template, set.Template) {
-			k.terminate(k.pods[name])
+		p := k.pods[name]
+		if !reflect.DeepEqual(p.template, set.Template) {
+			k.terminate(p)
+		}
+		if !p.readyFor(minReady) {
 			return
 		}
 	}

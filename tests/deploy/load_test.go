@@ -97,6 +97,8 @@ type load struct {
 	mu       sync.Mutex
 	tokens   map[string][]int64 // by worker
 	failures []string
+	granted  time.Time     // when any worker last got a permit
+	maxPause time.Duration // between two grants; only reported, because it depends on the machine
 }
 
 // startLoad starts the clients. The test fails if a worker's tokens do not rise. In a routine task, it also fails if
@@ -179,6 +181,11 @@ func (l *load) record(worker, result string) {
 		return
 	}
 	l.tokens[worker] = append(l.tokens[worker], token)
+
+	if !l.granted.IsZero() {
+		l.maxPause = max(l.maxPause, time.Since(l.granted))
+	}
+	l.granted = time.Now()
 }
 
 func (l *load) checkWorkers(routine bool) {
@@ -192,7 +199,8 @@ func (l *load) checkWorkers(routine bool) {
 	if routine && len(l.failures) > 0 {
 		l.t.Errorf("requests have failed: %q", l.failures)
 	}
-	l.t.Logf("%d grants in Go, %d in Python, %d failures", len(l.tokens["Go"]), len(l.tokens["Python"]), len(l.failures))
+	l.t.Logf("%d grants in Go, %d in Python, %d failures, longest pause %v",
+		len(l.tokens["Go"]), len(l.tokens["Python"]), len(l.failures), l.maxPause.Round(time.Millisecond))
 }
 
 // awaitProgress waits until each worker has got further permits.

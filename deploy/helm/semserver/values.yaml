@@ -48,7 +48,7 @@ redis:
 config: {}
 
 # Settings for the semaphores that are created on first use. The first entry whose glob matches applies.
-# See docs/settings-file.md.
+# See "Settings at first use" in docs/settings-file.md.
 semaphores: []
 #  - match: "llm-*"
 #    capacity: 100

@@ -24,3 +24,15 @@ semaphores:
     budget-burst: 3000000
     groups:
       - {name: acme, limit: 20, weight: 3}
+  - match: every-setting
+    lease: 30s
+    max-lease: 1h
+    max-hold: 1h30m
+    quarantine: 0
+    idle: 10m
+    group-limit: 5
+    max-waiters: 100
+    rate: 10/1s
+    rate-burst: 20
+    groups:
+      - {name: acme, rate: 1/1s, rate-burst: 2, budget: 100/1m, budget-burst: 200}
