@@ -205,5 +205,6 @@ func rejectionsChangeNothing(s *sem) {
 	equal(s, "renew of another token", s.number(semaphore.Renew{Key: s.key, Holder: "a", Lease: time.Second, Token: 1}), 0)
 	after := s.info()
 	after.OldestWait, after.NextExpiry = before.OldestWait, before.NextExpiry
+	after.MinToken = before.MinToken // it follows the clock, or the grants of other semaphores
 	equal(s, "info", *after, *before)
 }
