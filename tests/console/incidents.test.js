@@ -32,7 +32,9 @@ async function openFirst(page, status) {
 browserTest("a group at its limit", async (t, open) => {
   const server = await startBusyServer(t);
   await server.create("llm", 4);
+  await server.post("llm", "groups", { group: "acme", limit: 3 });
   await server.post("llm", "groups", { group: "acme", limit: 2 });
+  await server.post("llm", "groups", { group: "acme", weight: 5 });
   await server.acquire("llm", "other", { group: "globex" });
   await server.acquire("llm", "first", { group: "acme", permits: 2 });
   for (const holder of ["second", "third"]) await server.enqueue("llm", holder, { group: "acme" });
@@ -44,8 +46,8 @@ browserTest("a group at its limit", async (t, open) => {
     /2 waitingGroup “acme” is at its limit: it holds 2 of 2 permits\.1 permit is free, but only for other/,
   );
   await shows(column(page, "Why it waits"), ["At its limit: holds 2 of 2", "–"]);
-  await says(section(page, "Recent events"), /Group “acme” · Limit not set → 2/);
-  await says(why, /Last change, .* ago: Group “acme” · Limit not set → 2/);
+  await says(section(page, "Recent events"), /Group “acme” · Limit 3 → 2/);
+  await says(why, /Last change, .* ago: Group “acme” · Limit 3 → 2/);
 
   // The remedy lets one waiter through. The other one then waits for the capacity.
   await button(why, "Edit this group").click();

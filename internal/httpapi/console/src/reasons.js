@@ -50,7 +50,7 @@ export function groupReason(semaphore, group) {
 
 /**
  * Returns the causes of waiting in an overview, the one with the most waiters first. A pause counts even without
- * waiters. A cause is { key, group, waiters, title, facts, advice, remedies }. facts are sentences, and falsy ones do not
+ * waiters. A cause is { key, waiters, title, facts, advice, remedies }. facts are sentences, and falsy ones do not
  * apply. A remedy is one of { edit: setting, group }, { resume: true, group }, { release: holder } and { cancel: waiter }.
  */
 export function causes({ semaphore, holders = [], waiters = [], groups = [] }) {
@@ -60,7 +60,7 @@ export function causes({ semaphore, holders = [], waiters = [], groups = [] }) {
   for (const group of groups.filter((group) => group.waiters > 0)) {
     if (hasOwnCause(semaphore, group)) {
       const cause = explain(group.wait_reason, listings, group);
-      found.push({ key: `group ${group.group}`, group, waiters: group.waiters, ...cause });
+      found.push({ key: `group ${group.group}`, waiters: group.waiters, ...cause });
     } else {
       shared.set(group.wait_reason, (shared.get(group.wait_reason) ?? 0) + group.waiters);
     }

@@ -54,10 +54,10 @@ const scalar = (name, format, parse) => ({
 const count = (name) => scalar(name, String, parseCount);
 const duration = (name) => scalar(name, durationText, parseDuration);
 
-/** A number for which 0 is a value of its own. It is shown as empty if isDefault holds. */
-const exactCount = (name, isDefault = () => false) => ({
+/** A number for which 0 is a value of its own. read returns its value, or -1 if the input should be empty. */
+const exactCount = (name, read) => ({
   inputs: [name],
-  toForm: (owner) => ({ [name]: owner[name] >= 0 && !isDefault(owner[name]) ? String(owner[name]) : "" }),
+  toForm: (owner) => ({ [name]: read(owner) >= 0 ? String(read(owner)) : "" }),
   toBody: (form) => ({ [name]: parseCount(form[name], name) }),
 });
 
@@ -92,7 +92,7 @@ const BUCKETS = [bucket("rate", () => 1), bucket("budget", (amount) => Math.max(
 
 /** The settings of a semaphore. Redis mode has no groups. */
 export const semaphoreSettings = (mode) => [
-  exactCount("capacity"),
+  exactCount("capacity", (semaphore) => semaphore.capacity),
   duration("lease_ms"),
   duration("max_lease_ms"),
   duration("max_hold_ms"),
@@ -103,10 +103,9 @@ export const semaphoreSettings = (mode) => [
   ...BUCKETS,
 ];
 
-/** The settings of a group. The API reports the semaphore's group_limit for a group without a limit of its own. */
-export const groupSettings = (semaphore) => [
-  exactCount("limit", (limit) => limit === semaphore.group_limit),
-  exactCount("weight", (weight) => weight === 1),
+export const GROUP_SETTINGS = [
+  exactCount("limit", (group) => group.own_limit),
+  exactCount("weight", (group) => (group.weight > 1 ? group.weight : -1)),
   ...BUCKETS,
 ];
 

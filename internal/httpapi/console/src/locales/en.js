@@ -104,7 +104,7 @@ export default {
     groupLimit: (group, inUse, limit) =>
       `Group “${group}” is at its limit: it holds ${number(inUse)} of ${count(limit, "permit")}.`,
     groupStopped: (group) => `Group “${group}” has a limit of 0, so it gets no permits.`,
-    headNeeds: (name, permits) => `Its next request, “${name}”, needs ${number(permits)} more.`,
+    headNeeds: (name, permits) => `Its next request, “${name}”, needs ${count(permits, "permit")}.`,
     freeForOthers: (n) => `${permitsAre(n)} free, but only for other groups.`,
     alsoFull: "The semaphore has no free permit either.",
     paused: (group) => `${owner(group)} is paused.`,
@@ -209,7 +209,7 @@ export default {
   historyHint: "This server keeps the history in memory, and loses it when it restarts.",
   grafana: "Open Grafana for more",
   grafanaHint: "For more, use the Grafana dashboard. With --grafana-url, its link appears here.",
-  noSamples: "No samples yet. The first one is taken in a few seconds.",
+  noSamples: "No samples yet. The server takes the first one soon.",
   notRecording: {
     off: "This server takes no samples, because --history-interval or --metrics-limit is 0.",
     no_match: "This semaphore is not sampled, because --metrics-match excludes it.",
@@ -231,6 +231,7 @@ export default {
     paused: "Paused",
     resumed: "Resumed",
     deleted: "Deleted",
+    restored: "Backup restored",
   },
   event: {
     grant: (name, permits, time) => `“${name}” held ${count(permits, "permit")} for ${time}`,

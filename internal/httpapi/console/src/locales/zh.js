@@ -200,7 +200,7 @@ export default {
   historyHint: "历史记录保存在当前服务器的内存中，重启后会丢失。",
   grafana: "在 Grafana 中查看更多",
   grafanaHint: "更多数据请查看 Grafana 仪表盘。设置 --grafana-url 后，这里会显示链接。",
-  noSamples: "暂无采样，几秒后将进行首次采样。",
+  noSamples: "暂无采样，服务器即将进行首次采样。",
   notRecording: {
     off: "--history-interval 或 --metrics-limit 为 0，当前服务器不进行采样。",
     no_match: "该信号量被 --metrics-match 排除，不进行采样。",
@@ -222,6 +222,7 @@ export default {
     paused: "暂停",
     resumed: "恢复",
     deleted: "删除",
+    restored: "从备份恢复",
   },
   event: {
     grant: (name, permits, time) => `“${name}”占用 ${number(permits)} 个许可 ${time}`,

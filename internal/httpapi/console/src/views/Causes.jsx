@@ -29,7 +29,7 @@ export function Causes({ overview, history, mode, button }) {
   ].filter(Boolean);
   return (
     <section class="card causes" aria-label={t.why}>
-      {found.slice(0, MAX_CAUSES).map(({ key, group, waiters, title, facts, advice, remedies }) => (
+      {found.slice(0, MAX_CAUSES).map(({ key, waiters, title, facts, advice, remedies }) => (
         <article key={key}>
           <div class="count">
             <strong>{formatNumber(waiters)}</strong> {t.waiting}
@@ -37,7 +37,7 @@ export function Causes({ overview, history, mode, button }) {
           <div class="text">
             <h2>{title}</h2>
             <p>{facts.filter(Boolean).join(t.sentenceGap)}</p>
-            {history && <LastChange history={history} group={group} />}
+            {history && <LastChange history={history} remedies={remedies} />}
             <p class="muted">{advice}</p>
           </div>
           <div class="remedies">{remedies.map(remedyButton)}</div>
@@ -48,11 +48,18 @@ export function Causes({ overview, history, mode, button }) {
   );
 }
 
-/** Shows the last recent change of the semaphore's settings, or of the group's. Many incidents begin with one. */
-function LastChange({ history: { events, now_ms }, group }) {
-  const event = events.findLast(
-    (event) => event.type === "resized" || (event.type === "group_changed" && event.group === group?.group),
-  );
+/** Shows the last recent change of the setting that a remedy would edit. Many incidents begin with one. */
+function LastChange({ history: { events, now_ms }, remedies }) {
+  const remedy = remedies.find(({ edit }) => edit);
+  if (!remedy) return null;
+
+  // "rate" also stands for "rate_burst", and a group's "limit" for the semaphore's "group_limit".
+  const related = (event) => (event.changes ?? []).filter(({ setting }) => setting.includes(remedy.edit));
+  const applies = ({ type, group }) =>
+    type === "resized" || (type === "group_changed" && group === remedy.group?.group);
+  const event = events.findLast((event) => applies(event) && related(event).length > 0);
   if (!event || now_ms - event.time_ms > RECENT_MS) return null;
-  return <p>{t.lastChange(formatDuration(now_ms - event.time_ms), eventText(event))}</p>;
+  return (
+    <p>{t.lastChange(formatDuration(now_ms - event.time_ms), eventText({ ...event, changes: related(event) }))}</p>
+  );
 }

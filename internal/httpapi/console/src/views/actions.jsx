@@ -6,7 +6,7 @@ import { clientName, groupName } from "../reasons.js";
 import {
   changes,
   checkLeases,
-  groupSettings,
+  GROUP_SETTINGS,
   InputError,
   parseDuration,
   semaphoreSettings,
@@ -84,7 +84,7 @@ export function edit(semaphore, mode, focus) {
 const groupDefaults = ({ group_limit }) => ({ limit: group_limit > 0 ? group_limit : t.noLimit, weight: 1 });
 
 export function addGroup(semaphore) {
-  const settings = groupSettings(semaphore);
+  const settings = GROUP_SETTINGS;
   const empty = toForm(settings, {});
   return {
     permission: "sem.group",
@@ -109,7 +109,7 @@ export function addGroup(semaphore) {
 }
 
 export function editGroup(semaphore, group, focus) {
-  const settings = groupSettings(semaphore);
+  const settings = GROUP_SETTINGS;
   const before = toForm(settings, group);
   return {
     permission: "sem.group",

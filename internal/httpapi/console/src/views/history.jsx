@@ -97,7 +97,7 @@ function GrafanaLink({ url, name }) {
   );
 }
 
-const TONES = { expired: "warning", released: "danger", deleted: "danger" };
+const TONES = { expired: "warning", released: "danger", deleted: "danger", restored: "danger" };
 
 function eventType({ type, paused_ms }) {
   const shown = type === "paused" && !paused_ms ? "resumed" : type;
@@ -105,25 +105,25 @@ function eventType({ type, paused_ms }) {
 }
 
 /** Formats a change of a setting, as in "Capacity 4 → 8". */
-function changeText({ setting, from, to }, type) {
+function changeText({ setting, from, to }) {
   const format = (value) => {
     if (value < 0) return t.off;
     return setting.endsWith("_ms") ? durationText(value) : formatNumber(value);
   };
   const label = t.setting[setting] ?? setting;
-  return type === "created" ? `${label} ${format(to)}` : `${label} ${format(from)} → ${format(to)}`;
+  return from < 0 ? `${label} ${format(to)}` : `${label} ${format(from)} → ${format(to)}`;
 }
 
 /** Describes an event, apart from its time and type. */
 export function eventText(event) {
-  const { type, holder, group, count, permits, held_ms, paused_ms, changes = [], user } = event;
+  const { holder, group, count, permits, held_ms, paused_ms, changes = [], user } = event;
   const parts = [
     // Of a forced release in Redis mode, only the holder is known.
     holder && (permits ? t.event.grant(clientName(event), permits, formatDuration(held_ms ?? 0)) : clientName(event)),
     count > 0 && t.event.count(count),
     (group || (group === "" && holder === undefined)) && t.event.group(groupName(event)),
     paused_ms > 0 && t.event.pausedFor(formatDuration(paused_ms)),
-    ...changes.map((change) => changeText(change, type)),
+    ...changes.map(changeText),
     user && t.event.by(user),
   ];
   return parts.filter(Boolean).join(" · ");
