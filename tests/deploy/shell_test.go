@@ -59,7 +59,7 @@ func callStandIn() int {
 // serveStandIns answers calls, one at a time, until the test ends. It returns a directory with the stand-ins and their
 // socket.
 func serveStandIns(t *testing.T, commands []command) (dir string) {
-	dir = must(os.MkdirTemp("/run", "stand-ins")) // the path of a socket must be short
+	dir = must(os.MkdirTemp("/run", "stand-ins")) //nolint:usetesting // the path of a socket must be short
 	for _, name := range standIns {
 		must(0, os.Symlink(must(os.Executable()), filepath.Join(dir, name)))
 	}
