@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -22,6 +23,7 @@ import (
 	"github.com/semserver/semserver/client/semhttp"
 	"github.com/semserver/semserver/cmd/semctl/internal/proxy"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
+	"github.com/semserver/semserver/internal/logqueue"
 	"github.com/semserver/semserver/internal/semfile"
 )
 
@@ -97,7 +99,10 @@ func newProxyCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return opts.run(cmd.Context(), servers, newProxyLogger(&a.out))
+
+			logOutput := logqueue.NewWriter(a.out.stderr)
+			defer logOutput.Close()
+			return opts.run(cmd.Context(), servers, newProxyLogger(logOutput, a.out.json))
 		},
 	}
 	opts.defineFlags(a, cmd)
@@ -326,11 +331,11 @@ func (opts *proxyOptions) checkServer(ctx context.Context, c *client.Client, log
 }
 
 // newProxyLogger returns a log like that of semserver, because the proxy is a server too.
-func newProxyLogger(out *printer) *slog.Logger {
-	if out.json {
-		return slog.New(slog.NewJSONHandler(out.stderr, nil))
+func newProxyLogger(out io.Writer, asJSON bool) *slog.Logger {
+	if asJSON {
+		return slog.New(slog.NewJSONHandler(out, nil))
 	}
-	return slog.New(slog.NewTextHandler(out.stderr, nil))
+	return slog.New(slog.NewTextHandler(out, nil))
 }
 
 func parseUpstream(s string) (*url.URL, error) {

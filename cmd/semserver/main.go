@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/semserver/semserver/cluster"
+	"github.com/semserver/semserver/internal/logqueue"
 	"github.com/semserver/semserver/internal/version"
 )
 
@@ -47,8 +48,8 @@ func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int 
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
 
-	logOutput := newLogWriter(stderr)
-	defer logOutput.close()
+	logOutput := logqueue.NewWriter(stderr)
+	defer logOutput.Close()
 
 	cfg, err := loadConfig(args, env, logOutput)
 	switch {
@@ -65,7 +66,7 @@ func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int 
 
 	// os.Exit skips the deferred call above.
 	cfg.exit = func(status int) {
-		logOutput.close()
+		logOutput.Close()
 		os.Exit(status)
 	}
 

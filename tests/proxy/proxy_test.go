@@ -6,9 +6,12 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/testserver"
@@ -102,5 +105,39 @@ func TestSIGTERMLetsAStreamFinish(t *testing.T) {
 		t.Errorf("got %q (error: %v), want the whole stream", body, err)
 	}
 	check(t, proxy.AwaitExit())
+	await(t, node, "releases", 1)
+}
+
+func TestBlockedLogKeepsNoPermit(t *testing.T) {
+	// Fill a pipe that nobody reads. The proxy's first log line then blocks.
+	unread, log, err := os.Pipe()
+	check(t, err)
+	defer unread.Close()
+	defer log.Close()
+	check(t, log.SetWriteDeadline(time.Now().Add(500*time.Millisecond)))
+	log.Write(make([]byte, 1<<20))
+
+	// The log cannot tell the port, so choose one.
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	addr := listener.Addr().String()
+	listener.Close()
+
+	node := testserver.Start(t)
+	cmd := exec.CommandContext(t.Context(), testserver.Build(t, "cmd/semctl"), "proxy", "--addr", node.Addr,
+		"--listen", addr, "--upstream", "http://127.0.0.1:1", "--sem", "llm", "--capacity", "1")
+	cmd.Stderr = log
+	check(t, cmd.Start())
+	t.Cleanup(func() { cmd.Wait() })
+
+	caller := &http.Client{Timeout: testutil.Timeout}
+	testutil.Until(t, "the proxy answers 502, which it also logs", func() bool {
+		resp, err := caller.Get("http://" + addr)
+		if err != nil {
+			return false
+		}
+		resp.Body.Close()
+		return resp.StatusCode == http.StatusBadGateway
+	})
 	await(t, node, "releases", 1)
 }

@@ -7,7 +7,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
@@ -23,26 +22,6 @@ type blockedLog struct {
 func (l blockedLog) Write(line []byte) (int, error) {
 	<-l.resume
 	return l.out.Write(line)
-}
-
-func TestBlockedLogKeepsALimitedNumberOfBytes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var written bytes.Buffer
-		log := blockedLog{make(chan struct{}), &written}
-		w := newLogWriter(log)
-
-		line := make([]byte, maxQueuedLogBytes/4)
-		for i := range 6 {
-			_, err := w.Write(line)
-			equal(t, "the line is dropped", err != nil, i >= 4)
-		}
-
-		close(log.resume)
-		synctest.Wait()
-		io.WriteString(w, "last")
-		w.close()
-		equal(t, "bytes in the log", written.Len(), maxQueuedLogBytes+len("last"))
-	})
 }
 
 func TestServerServesAndStopsWhileItsLogIsBlocked(t *testing.T) {
