@@ -15,7 +15,8 @@
 //     hangs up.
 //   - If the permit is lost, the request is canceled. Its response then ends with an error, and never looks complete.
 //
-// Nobody waits for the release. Close the client after the last request, so that the last releases are sent.
+// A response does not wait for the release of its permit. Close the client after the last request, so that the last
+// releases are sent.
 //
 // To limit a service without changing its code, use "semctl proxy", which is built on this package.
 package semhttp

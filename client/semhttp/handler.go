@@ -18,11 +18,15 @@ const lingerTimeout = 5 * time.Second
 //
 // The request's context ends if the caller hangs up or a permit is lost, and next must then return. After a loss, the
 // caller gets a 503 if next has written nothing. If next has begun a successful response, the Handler aborts it with
-// [http.ErrAbortHandler].
+// [http.ErrAbortHandler]. An HTTP/1.0 caller can notice that only if the response has a Content-Length.
+//
+// The permits are released when next returns, so next must not leave work running. For example, put an
+// [http.TimeoutHandler] around this handler and not inside it, and serve a hijacked connection before you return.
+// The Handler sets no timeouts. Without those of your [http.Server], a caller that stalls keeps its permits.
 //
 // With HTTP/1, net/http notices that a caller has hung up only after the request's body has been read. So the Handler reads
-// bodies of up to 32 KiB while their requests wait, and up to 32 MiB in all. Any other request stays in the queue after
-// its caller has left, and is canceled when next has read its body.
+// a body of up to 32 KiB while its request waits, and up to 32 MiB for all waiting requests together. A request beyond these
+// limits stays in the queue after its caller has left. It gets its permits, and is canceled when next has read its body.
 func (l *Limiter) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		limits, err := l.limitsOf(r)
@@ -51,12 +55,24 @@ func (l *Limiter) Handler(next http.Handler) http.Handler {
 		lost := lossOf(h.ctx)
 		switch {
 		case lost == nil || tracked.hijacked:
+			// The response stands.
 		case tracked.status == 0:
 			l.handleError(w, r, lost)
-		case tracked.status < http.StatusBadRequest:
-			panic(http.ErrAbortHandler)
+		case tracked.status < http.StatusBadRequest: // an error response already tells the caller of the failure
+			abort(w)
 		}
 	})
+}
+
+// abort breaks off a response, so that the caller sees an error. It does not return.
+func abort(w http.ResponseWriter) {
+	// The panic alone is not enough. Recovery middleware may swallow it, and net/http then completes the response. Also,
+	// net/http waits for the rest of the request's body before it closes the connection.
+	controller := http.NewResponseController(w)
+	past := time.Unix(1, 0)
+	_ = controller.SetWriteDeadline(past) // a wrapper of w may not support deadlines
+	_ = controller.SetReadDeadline(past)
+	panic(http.ErrAbortHandler)
 }
 
 // reject answers a request that got no permit.
@@ -140,6 +156,7 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Unwrap is for [http.ResponseController].
 func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
+// begin records the status of the response, unless it has already begun.
 func (w *responseWriter) begin(status int) {
 	if w.status == 0 {
 		w.status = status

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strconv"
 	"strings"
 	"testing"
@@ -265,6 +266,32 @@ func TestLossAbortsAStreamAndReleasesTheOtherPermits(t *testing.T) {
 	_, err := io.ReadAll(resp.Body)
 	wantErr(t, err, io.ErrUnexpectedEOF)
 	f.awaitReleased()
+}
+
+func TestLossAbortsAStreamBehindRecoveryMiddleware(t *testing.T) {
+	for _, protocol := range []string{"HTTP/1.1", "HTTP/2.0"} {
+		t.Run(protocol, func(t *testing.T) {
+			f := setup(t, shortLease)
+			limited := f.limiter.Handler(stream(nil))
+			server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				defer func() { _ = recover() }()
+				limited.ServeHTTP(w, r)
+			}))
+			server.EnableHTTP2 = protocol == "HTTP/2.0"
+			server.StartTLS()
+			defer server.Close()
+			resp, err := get(t.Context(), server.Client(), server.URL)
+			wantErr(t, err, nil)
+			defer resp.Body.Close()
+			wantEqual(t, "protocol", resp.Proto, protocol)
+
+			f.takeAway("s")
+
+			if body, err := io.ReadAll(resp.Body); err == nil {
+				t.Errorf("got the complete body %q", body)
+			}
+		})
+	}
 }
 
 func TestLossOfAnEarlierPermitEndsTheWait(t *testing.T) {

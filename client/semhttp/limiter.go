@@ -47,15 +47,15 @@ type Limiter struct {
 	// its context ends. If it is negative, a request does not wait.
 	Wait time.Duration
 
-	// MaxPause, if positive, lets an upstream's 429 with a Retry-After pause the request's last limit, for all clients of
-	// that semaphore. It is the longest such pause. See [Limiter.ObserveResponse].
+	// MaxPause is the longest pause that an upstream can cause. If it is positive, a 429 with a Retry-After pauses the
+	// request's last semaphore for all its clients. See [Limiter.ObserveResponse].
 	MaxPause time.Duration
 
 	// PauseGroup restricts such a pause to the group of the request. Set it if each group has its own API key.
 	PauseGroup bool
 
 	// HoldUntilClose makes a Transport hold the permits until the body of the response is closed, and not only until its
-	// last byte is read. Set it if you settle the cost, and learn it from that body.
+	// last byte is read. Set it if you learn the real cost from the body, and then call [client.Permit.Settle].
 	HoldUntilClose bool
 
 	// ErrorHandler answers a request of a Handler that got no permit, or that lost it before the response began.
@@ -89,12 +89,12 @@ func (l *Limiter) limitsOf(r *http.Request) ([]Limit, error) {
 	return limits, nil
 }
 
-// hold is the permits of one request.
+// hold contains the permits of one request, and cancels the request if one is lost.
 type hold struct {
 	permits []*client.Permit
 	ctx     context.Context // ends with the request, at the release, or with a *client.LostError
 	cancel  context.CancelCauseFunc
-	unwatch []func() bool // one for each permit; ends the watch for its loss
+	unwatch []func() bool // unwatch[i] stops watching for the loss of permits[i]
 }
 
 // acquire waits for a permit of each limit. If it fails, it holds none. If ctx has ended by then, the error matches both
@@ -153,8 +153,8 @@ func (l *Limiter) acquireOne(ctx context.Context, limit Limit, wait time.Duratio
 		return p, err
 	}
 
-	// QUEUEFULL does not say when to retry, although the semaphore may be paused for minutes. The reply to a request that
-	// does not wait says so. Such a request overtakes nobody, so if it gets a permit, that is fair.
+	// QUEUEFULL does not say when to retry, although the semaphore may be paused for minutes. So ask again without waiting,
+	// because NOPERMIT does say it. The second try overtakes no waiter, so if it gets a permit, that is fair.
 	full, _ := errors.AsType[*client.NoPermitError](err)
 	p, err = l.Client.Acquire(ctx, limit.Name, append(options, client.Wait(0))...)
 	if refusal, ok := errors.AsType[*client.NoPermitError](err); ok {

@@ -70,7 +70,7 @@ type readAheadBody struct {
 	reserved int64     // this body's part of limiter.readAheadBytes; 0 once stopped
 }
 
-// fill reads until the body ends, no more memory is allowed, or the wait is over. size is that of the first buffer.
+// fill reads until the body ends, no more memory is allowed, or the wait is over. The first buffer has size bytes.
 func (b *readAheadBody) fill(size int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -116,7 +116,7 @@ func (b *readAheadBody) grow(size int) bool {
 	return true
 }
 
-// stop ends the reading ahead. The buffer no longer counts toward the total, because the request no longer waits.
+// stop makes fill return after its current read. The buffer no longer counts toward the total, because the request no longer waits.
 func (b *readAheadBody) stop() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

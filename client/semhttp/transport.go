@@ -57,7 +57,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	limited := r.WithContext(h.ctx)
 	resp, err := t.next.RoundTrip(limited)
 	if err != nil {
-		return nil, h.explain(err)
+		return nil, h.lossOr(err)
 	}
 	resp.Request = limited
 
@@ -86,8 +86,8 @@ func closeBody(r *http.Request) {
 	}
 }
 
-// explain returns the loss of a permit if there is one, because it has caused err. Otherwise it returns err.
-func (h *hold) explain(err error) error {
+// lossOr returns the *client.LostError of a lost permit, which is then the cause of err. If none is lost, it returns err.
+func (h *hold) lossOr(err error) error {
 	for _, p := range h.permits {
 		if lost := lossOf(p.Context()); lost != nil {
 			return lost
@@ -126,7 +126,7 @@ func (b *heldBody) Read(p []byte) (int, error) {
 		return n, nil
 	}
 	if err != io.EOF {
-		err = b.hold.explain(err)
+		err = b.hold.lossOr(err)
 	}
 	if !b.untilClose {
 		b.hold.release()
@@ -156,7 +156,7 @@ func (c *heldConn) closeAfterLoss(p *client.Permit) {
 func (c *heldConn) Read(p []byte) (int, error) {
 	n, err := c.ReadWriteCloser.Read(p)
 	if err != nil {
-		err = c.hold.explain(err)
+		err = c.hold.lossOr(err)
 	}
 	return n, err
 }
@@ -164,7 +164,7 @@ func (c *heldConn) Read(p []byte) (int, error) {
 func (c *heldConn) Write(p []byte) (int, error) {
 	n, err := c.ReadWriteCloser.Write(p)
 	if err != nil {
-		err = c.hold.explain(err)
+		err = c.hold.lossOr(err)
 	}
 	return n, err
 }
