@@ -23,6 +23,7 @@ import (
 	"github.com/semserver/semserver/client/semhttp"
 	"github.com/semserver/semserver/cmd/semctl/internal/proxy"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
+	"github.com/semserver/semserver/internal/filelimit"
 	"github.com/semserver/semserver/internal/logqueue"
 	"github.com/semserver/semserver/internal/semfile"
 )
@@ -225,6 +226,7 @@ func (opts *proxyOptions) proxyConfig(c *client.Client, logger *slog.Logger) (pr
 	config.Client = c
 	config.Logger = logger
 	config.FailsOpen = opts.failsOpen()
+	config.FileLimit = filelimit.Get()
 
 	config.Wait = opts.wait
 	if opts.wait == 0 {

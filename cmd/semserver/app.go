@@ -15,6 +15,7 @@ import (
 
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/filelimit"
 	"github.com/semserver/semserver/internal/httpapi"
 	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/internal/version"
@@ -74,7 +75,7 @@ func newApp(cfg *config) *app {
 
 // start returns once clients can connect, which may be before the backend is ready. The caller must call run.
 func start(cfg *config) (*app, error) {
-	cfg.capClients(fileLimit())
+	cfg.capClients(filelimit.Get())
 
 	a := newApp(cfg)
 	if err := a.open(); err != nil {

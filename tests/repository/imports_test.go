@@ -45,12 +45,12 @@ var allowedImports = map[string][]string{
 	"client":                       {"/internal/backupfile", "/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"client/semhttp":               {"/client"},
 	"cmd/semserver": {
-		"/internal/budget", "/internal/flagonce", "/internal/httpapi", "/internal/loglimit", "/internal/logqueue", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/internal/semfile", "/redisbackend", "/semaphore", "/server",
+		"/internal/budget", "/internal/filelimit", "/internal/flagonce", "/internal/httpapi", "/internal/loglimit", "/internal/logqueue", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/internal/semfile", "/redisbackend", "/semaphore", "/server",
 		"github.com/spf13/pflag", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 		"github.com/KimMachineGun/automemlimit", "github.com/dustin/go-humanize",
 	},
 	"cmd/semctl": {
-		"/client", "/client/semhttp", "/cmd/semctl/internal/bench", "/cmd/semctl/internal/proxy", "/cmd/semctl/internal/run", "/cmd/semctl/internal/settings", "/cmd/semctl/internal/termtext", "/cmd/semctl/internal/top", "/internal/flagonce", "/internal/logqueue", "/internal/resp", "/internal/semfile", "/internal/version", "/internal/wire", "/semaphore",
+		"/client", "/client/semhttp", "/cmd/semctl/internal/bench", "/cmd/semctl/internal/proxy", "/cmd/semctl/internal/run", "/cmd/semctl/internal/settings", "/cmd/semctl/internal/termtext", "/cmd/semctl/internal/top", "/internal/filelimit", "/internal/flagonce", "/internal/logqueue", "/internal/resp", "/internal/semfile", "/internal/version", "/internal/wire", "/semaphore",
 		"github.com/spf13", "github.com/charmbracelet/x/term", "github.com/muesli/cancelreader", "golang.org/x/sys",
 	},
 	"cmd/semctl/internal/run":      {"/client", "/cmd/semctl/internal/termtext", "/internal/resp", "/internal/wire", "github.com/charmbracelet/x/ansi", "golang.org/x/sys"},
@@ -61,6 +61,7 @@ var allowedImports = map[string][]string{
 	"cmd/semctl/internal/bench":    {"/client", "/internal/resp", "github.com/HdrHistogram"},
 	"internal/certreload":          {"/internal/filewatch"},
 	"internal/glob":                {"/semaphore"},
+	"internal/filelimit":           {},
 	"internal/filewatch":           {},
 	"internal/logqueue":            {},
 	"internal/resp":                {},

@@ -19,8 +19,8 @@ const (
 	// hashDigits is the length of a hashed group. With 64 bits, a caller cannot find a value that has another tenant's group.
 	hashDigits = 16
 
-	// maxMethod limits how much of a request's method goes into its label.
-	maxMethod = 16
+	// maxMethodLength limits how much of a request's method goes into its label.
+	maxMethodLength = 16
 )
 
 // Headers names the request headers that describe a request. An empty name means that there is no such header.
@@ -100,10 +100,10 @@ func parseCost(value string) (client.Option, error) {
 // labelOf describes a request in lists of holders and waiters. It leaves out the path, which can contain secrets.
 func labelOf(r *http.Request) string {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr) // a TCP address always has a port
-	return fmt.Sprintf("%.*s from %s", maxMethod, r.Method, host)
+	return fmt.Sprintf("%.*s from %s", maxMethodLength, r.Method, host)
 }
 
-// removePermitHeaders removes every header that an upstream could take for one of setPermitHeaders. That includes Sem_Token,
+// removePermitHeaders removes every header that an upstream could mistake for the proxy's own. That includes Sem_Token,
 // because CGI and WSGI servers treat an underscore like a dash.
 func removePermitHeaders(header http.Header) {
 	for name := range header {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
@@ -41,6 +42,7 @@ type Config struct {
 
 	CallerTimeout time.Duration // how long a caller may stall while it sends or receives; positive
 	DrainTimeout  time.Duration // how long requests may go on after a signal
+	FileLimit     uint64        // how many files the process can open; 0 if unknown
 }
 
 // Proxy forwards HTTP requests under a limit. Use it for one call of Serve.
@@ -56,14 +58,14 @@ type Proxy struct {
 	inFlight atomic.Int64 // running handlers; unlike http.Server, this includes those of WebSockets
 	draining atomic.Bool
 
-	waitsAllowed context.Context // ends when a drain rejects the waiting requests
-	rejectWaits  context.CancelFunc
+	waitersAllowed context.Context // ends when a drain rejects the waiting requests
+	rejectWaiters  context.CancelFunc
 }
 
 // New returns a proxy that is ready for Serve.
 func New(config Config) *Proxy {
 	p := &Proxy{config: config, warnings: loglimit.New(config.Logger, loglimit.Interval), metrics: newMetrics()}
-	p.waitsAllowed, p.rejectWaits = context.WithCancel(context.Background())
+	p.waitersAllowed, p.rejectWaiters = context.WithCancel(context.Background())
 	p.limiter = &semhttp.Limiter{
 		Client:       config.Client,
 		Limits:       p.limits,
@@ -77,59 +79,119 @@ func New(config Config) *Proxy {
 	return p
 }
 
-// wait is the time that a request spends in its queues. Only the request's handler uses it.
-type wait struct {
-	start   time.Time
-	unwatch func() bool // exempts the request from rejectWaits
-	over    bool
+// exchange is the state of one request and its response. Only the request's handler uses it.
+type exchange struct {
+	waitStart   time.Time   // zero unless the request is waiting
+	keepInDrain func() bool // exempts the request from rejectWaiters
+	body        *callerBody // nil until the request is forwarded, and if it has no body
 }
 
-// waitKey is the context key of a request's *wait.
-type waitKey struct{}
+// exchangeKey is the context key of a request's *exchange.
+type exchangeKey struct{}
 
+func exchangeOf(r *http.Request) *exchange { return r.Context().Value(exchangeKey{}).(*exchange) }
+
+// serveHTTP handles a request. If the response breaks off, it panics with http.ErrAbortHandler, as ReverseProxy does.
 func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	p.inFlight.Add(1)
 	defer p.inFlight.Add(-1)
 
-	// Compare the path as it was sent. The upstream may decode or clean it differently, and so reach another endpoint.
-	if slices.Contains(p.config.Exempt, r.URL.EscapedPath()) {
-		p.metrics.requests.WithLabelValues("exempt").Inc()
-		p.forward(w, r)
-		return
+	ex := &exchange{}
+	r = r.WithContext(context.WithValue(r.Context(), exchangeKey{}, ex))
+	defer func() {
+		if ex.body != nil {
+			ex.body.finish()
+		}
+	}()
+
+	// HTTP/1.0, which nginx speaks by default, has no chunks: a stream ends when the connection does. So only a reset can
+	// tell the caller that the response has broken off.
+	hasChunks := r.ProtoAtLeast(1, 1)
+	if !hasChunks {
+		callerConnOf(r).setResetOnClose(true)
 	}
 
+	if p.isExempt(r) {
+		p.metrics.requests.WithLabelValues("exempt").Inc()
+		p.forward(w, r)
+	} else {
+		p.waitAndForward(w, r)
+	}
+
+	// The response is complete, and the permits are released.
+	if !hasChunks {
+		callerConnOf(r).setResetOnClose(false)
+	}
+	// Without a length, the caller sees the end of the response only when this function returns.
+	if ex.body != nil && w.Header().Get("Content-Length") != "" {
+		ex.body.linger()
+	}
+}
+
+// isExempt reports whether a request needs no permit.
+func (p *Proxy) isExempt(r *http.Request) bool {
+	// Compare the path as it was sent. The upstream may decode or clean it differently, and so reach another endpoint.
+	return slices.Contains(p.config.Exempt, r.URL.EscapedPath()) && checkRequest(r) == nil
+}
+
+// waitAndForward passes a request to the Limiter, which calls admit or reject.
+func (p *Proxy) waitAndForward(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	unwatch := context.AfterFunc(p.waitsAllowed, func() { cancel(errShutdown) })
-	ctx = context.WithValue(ctx, waitKey{}, &wait{start: time.Now(), unwatch: unwatch})
 
-	// The Limiter calls admit or reject, and both call endWait.
+	ex := exchangeOf(r)
+	ex.waitStart = time.Now()
+	ex.keepInDrain = context.AfterFunc(p.waitersAllowed, func() { cancel(errShutdown) })
 	p.metrics.waiting.Inc()
+
 	p.limited.ServeHTTP(w, r.WithContext(ctx))
 }
 
 // endWait records how the wait of a request has ended. Only the first call for a request has an effect.
 func (p *Proxy) endWait(r *http.Request, result string) {
-	wait := r.Context().Value(waitKey{}).(*wait)
-	if wait.over {
+	ex := exchangeOf(r)
+	if ex.waitStart.IsZero() {
 		return
 	}
-	wait.over = true
-	wait.unwatch()
+	waited := time.Since(ex.waitStart)
+	ex.waitStart = time.Time{}
+	ex.keepInDrain()
 
 	p.metrics.waiting.Dec()
-	p.metrics.waitSeconds.Observe(time.Since(wait.start).Seconds())
+	p.metrics.waitSeconds.Observe(waited.Seconds())
 	p.metrics.requests.WithLabelValues(result).Inc()
+}
+
+// checkRequest returns an error if the proxy does not forward such a request. The error is meant for the caller.
+func checkRequest(r *http.Request) error {
+	// The transport would send an opaque target as it is, so "x:http://other/" would choose another host.
+	isPath := r.URL.Opaque == "" && r.URL.Path != "*"
+	if !isPath || r.Method == http.MethodConnect {
+		return errors.New("the proxy forwards only requests for a path, and opens no tunnels")
+	}
+
+	// A field of 5 bytes takes about 100 in memory, so maxHeaderBytes alone would allow a megabyte per waiting request.
+	fields := len(r.Trailer)
+	for _, values := range r.Header {
+		fields += len(values)
+	}
+	if fields > maxHeaderFields {
+		return fmt.Errorf("the request has more than %d header fields", maxHeaderFields)
+	}
+	return nil
 }
 
 // limits returns the limits of a request.
 func (p *Proxy) limits(r *http.Request) ([]semhttp.Limit, error) {
+	if err := checkRequest(r); err != nil {
+		return nil, err
+	}
 	options, err := p.config.Headers.options(r)
 	if err != nil {
 		return nil, err
 	}
 
-	// Later options win, so the headers override the defaults of the flags. The label is itself only a default.
+	// Later options win. So --label overrides the default label, and the headers override the flags.
 	limits := slices.Clone(p.config.Limits)
 	label := []client.Option{client.Label(labelOf(r))}
 	for i, limit := range limits {

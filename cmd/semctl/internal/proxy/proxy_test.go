@@ -122,6 +122,13 @@ func (c *conn) want(status int, text string) *http.Response {
 	return resp
 }
 
+// wantClosed reads until the proxy closes the connection.
+func (c *conn) wantClosed() {
+	c.t.Helper()
+	_, err := io.Copy(io.Discard, c.reader)
+	check(c.t, err)
+}
+
 // send sends the head of a request to the proxy, on a new connection.
 func (f *fixture) send(line string, headers ...string) *conn {
 	return dial(f.T, f.addr).request(line, headers...)
@@ -316,6 +323,92 @@ func TestResponseThatBreaksOffDoesNotLookComplete(t *testing.T) {
 	f.awaitMetric("upstream_errors_total 1")
 }
 
+func TestHTTP10CallerCanTellWhetherAStreamIsComplete(t *testing.T) {
+	f := start(t, func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, "first")
+		w.(http.Flusher).Flush()
+		if r.URL.Path == "/broken" {
+			panic(http.ErrAbortHandler)
+		}
+	})
+
+	dial(t, f.addr).write("GET / HTTP/1.0\r\n\r\n").want(http.StatusOK, "first")
+
+	if got, err := io.ReadAll(dial(t, f.addr).write("GET /broken HTTP/1.0\r\n\r\n")); err == nil {
+		t.Errorf("got the complete response %q", got)
+	}
+}
+
+func TestEarlyResponseReachesACallerThatIsStillSending(t *testing.T) {
+	f := start(t, describe, func(c *Config) { c.Upstream.Host = "127.0.0.1:1" })
+	const size = 16 << 20
+	c := f.send("POST /", fmt.Sprint("Content-Length: ", size))
+	f.await("releases", 1)
+
+	_, err := c.Write(make([]byte, size))
+
+	check(t, err)
+	c.want(http.StatusBadGateway, `"code":"UPSTREAM"`)
+}
+
+func TestOnlyAWebSocketMayUpgrade(t *testing.T) {
+	f := start(t, func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "offer %q", r.Header.Get("Connection")+r.Header.Get("Upgrade"))
+	})
+	for _, protocols := range []string{"h2c", "websocket, h2c", "\xff", "websocket\r\nContent-Length: 1"} {
+		f.send("GET /", "Connection: Upgrade", "Upgrade: "+protocols).write("x").want(http.StatusOK, `offer ""`)
+	}
+}
+
+func TestRefusedSwitchClosesTheUpstreamsConnection(t *testing.T) {
+	closed := make(chan struct{})
+	f := start(t, upgraded(func(socket net.Conn) {
+		echo(socket)
+		close(closed)
+	}))
+
+	f.send("GET /").want(http.StatusBadGateway, `"code":"UPSTREAM"`)
+
+	select {
+	case <-closed:
+	case <-time.After(testutil.Timeout):
+		t.Error("the connection is still open")
+	}
+}
+
+func TestOddRequestsGet400(t *testing.T) {
+	f := start(t, describe, func(c *Config) { c.Exempt = []string{"/health"} })
+
+	for _, line := range []string{"GET x:http://other/admin", "OPTIONS *", "CONNECT other:80", "CONNECT /health"} {
+		f.send(line).want(http.StatusBadRequest, "only requests for a path")
+	}
+	f.send("GET /", slices.Repeat([]string{"A: b"}, maxHeaderFields+1)...).want(http.StatusBadRequest, "header fields")
+	f.await("grants_immediate", 0)
+
+	f.send("GET http://other/path").want(http.StatusOK, "GET /path")
+}
+
+func TestCallersCannotUseUpTheFileDescriptors(t *testing.T) {
+	f := start(t, describe, func(c *Config) { c.FileLimit = 8 })
+	var accepted []*conn
+	for range 3 {
+		c := f.send("GET /")
+		c.want(http.StatusOK, "")
+		accepted = append(accepted, c)
+	}
+
+	dial(t, f.addr).wantClosed()
+
+	accepted[0].Close()
+	testutil.Until(t, "the proxy accepts a connection again", func() bool {
+		c := dial(t, f.addr)
+		defer c.Close()
+		io.WriteString(c, "GET / HTTP/1.0\r\n\r\n")
+		_, err := http.ReadResponse(c.reader, nil)
+		return err == nil
+	})
+}
+
 func TestWebSocketHoldsThePermitUntilEitherSideLeaves(t *testing.T) {
 	t.Run("caller", func(t *testing.T) {
 		// The upstream ignores the end of its input.
@@ -371,6 +464,13 @@ func TestLostPermitEndsTheRequest(t *testing.T) {
 		c.want(http.StatusServiceUnavailable, `"code":"NOTHELD"`)
 		f.awaitMetric("lost_permits_total 1")
 	})
+	t.Run("while the caller's body is stalled", func(t *testing.T) {
+		f := start(t, describe, shortLease)
+		c := f.send("POST /", "Content-Length: 100").write("start")
+		takeAway(f)
+		c.want(http.StatusServiceUnavailable, `"code":"NOTHELD"`)
+		c.wantClosed()
+	})
 	t.Run("in a stream", func(t *testing.T) {
 		f := start(t, stream(nil, nil), shortLease)
 		resp := f.send("GET /").response()
@@ -392,8 +492,9 @@ func TestCallerThatStallsLosesItsPermit(t *testing.T) {
 
 	t.Run("sending", func(t *testing.T) {
 		f := start(t, describe, impatient)
-		f.send("POST /", "Content-Length: 100").write("start")
+		c := f.send("POST /", "Content-Length: 100").write("start")
 		f.await("releases", 1)
+		c.wantClosed()
 	})
 	t.Run("reading", func(t *testing.T) {
 		f := start(t, func(w http.ResponseWriter, r *http.Request) {

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// maxHeaderBytes limits what a waiting request holds besides its body.
-	maxHeaderBytes = 64 << 10
+	// maxHeaderBytes and maxHeaderFields limit what a waiting request holds besides its body.
+	maxHeaderBytes  = 64 << 10
+	maxHeaderFields = 200
 
 	// callerIdleTimeout is longer than that of common load balancers. The side that sends requests should be the one
 	// that closes an idle connection.
@@ -35,14 +36,19 @@ func (p *Proxy) Serve(ctx context.Context, listener, monitor net.Listener) error
 
 	server := p.newServer(http.HandlerFunc(p.serveHTTP))
 	server.BaseContext = func(net.Listener) context.Context { return requests }
-	server.DisableGeneralOptionsHandler = true
+	server.ConnContext = withCallerConn
+	server.DisableGeneralOptionsHandler = true // it reads the body of "OPTIONS *" without a timeout
 	monitorServer := p.newServer(p.monitorHandler())
+
+	// Of every 8 file descriptors, 3 are for callers, 3 for their connections to the upstream, and 1 for the monitor. The
+	// last one is left for semserver, DNS and certificates.
+	eighth := int64(p.config.FileLimit / 8)
 
 	var servers sync.WaitGroup
 	failed := make(chan error, 2)
-	servers.Go(func() { failed <- server.Serve(callerListener{listener, p.config.CallerTimeout}) })
+	servers.Go(func() { failed <- server.Serve(p.newListener(listener, 3*eighth)) })
 	if monitor != nil {
-		servers.Go(func() { failed <- monitorServer.Serve(callerListener{monitor, p.config.CallerTimeout}) })
+		servers.Go(func() { failed <- monitorServer.Serve(p.newListener(monitor, eighth)) })
 	}
 
 	var err error
@@ -57,6 +63,10 @@ func (p *Proxy) Serve(ctx context.Context, listener, monitor net.Listener) error
 	_ = monitorServer.Close() // the listener's error no longer matters
 	servers.Wait()
 	return err
+}
+
+func (p *Proxy) newListener(listener net.Listener, maxConns int64) net.Listener {
+	return &callerListener{Listener: listener, timeout: p.config.CallerTimeout, warnings: p.warnings, maxConns: maxConns}
 }
 
 func (p *Proxy) newServer(handler http.Handler) *http.Server {
@@ -78,24 +88,24 @@ func (p *Proxy) drain(server *http.Server, abort func()) {
 
 	// A request that starts late would be cut off in the middle. A caller can retry a 503, but not half a stream. So waiting
 	// requests get only the first half of the time.
-	timer := time.AfterFunc(timeout/2, p.rejectWaits)
+	timer := time.AfterFunc(timeout/2, p.rejectWaiters)
 	defer timer.Stop()
 
-	if !p.awaitIdle(server, timeout) {
+	if !p.shutDown(server, timeout) {
 		p.config.Logger.Warn("canceling the requests that outlast --drain-timeout", "requests", p.inFlight.Load())
 		abort()
-		p.awaitIdle(server, abortTimeout)
+		p.shutDown(server, abortTimeout)
 	}
 
 	// Closing the connections ends the requests that are blocked on their callers.
 	_ = server.Close() // the listener is already closed
-	p.awaitIdle(server, abortTimeout)
+	p.shutDown(server, abortTimeout)
 	p.upstream.Transport.(*http.Transport).CloseIdleConnections()
 	p.config.Logger.Info("stopped")
 }
 
-// awaitIdle shuts the server down, and reports whether all requests have ended within the timeout.
-func (p *Proxy) awaitIdle(server *http.Server, timeout time.Duration) bool {
+// shutDown stops accepting requests, and reports whether all requests have ended within the timeout.
+func (p *Proxy) shutDown(server *http.Server, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 

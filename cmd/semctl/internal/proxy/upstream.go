@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -53,16 +54,46 @@ func (p *Proxy) newReverseProxy() *httputil.ReverseProxy {
 // forward sends a request to the upstream, and its response to the caller.
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	w.Header()["Content-Type"] = nil // if the upstream sends none, net/http must not guess one
-	p.upstream.ServeHTTP(w, withCallerBody(w, r, p.config.CallerTimeout))
+
+	// The proxy cannot see what passes after an upgrade. With h2c, one permit would carry any number of requests, and the
+	// caller could set their tokens. A server may ignore an upgrade, so callers that offer one still get their response.
+	isWebSocket := strings.EqualFold(r.Header.Get("Upgrade"), "websocket") && r.ContentLength == 0
+	if !isWebSocket {
+		r.Header.Del("Upgrade")
+	}
+
+	if r.ContentLength == 0 {
+		p.upstream.ServeHTTP(w, r)
+		return
+	}
+
+	body := newCallerBody(w, r.Body, p.config.CallerTimeout)
+	exchangeOf(r).body = body
+	r = r.WithContext(r.Context()) // a shallow copy, because net/http still needs the original body
+	r.Body = body
+
+	// A canceled request ends only when the transport's read of the body does. Until then, it would keep its other permits.
+	stop := context.AfterFunc(r.Context(), func() { body.abandon(0) })
+	defer stop()
+	p.upstream.ServeHTTP(w, r)
 }
 
-// rewrite runs after ReverseProxy has removed the headers that the caller lists in Connection. So the caller cannot have
-// ours removed.
+// closeIfBodyIsUnread makes a response the last one on its connection, unless the body of r has been read to its end.
+// Otherwise net/http could take the rest of that body for the next request.
+func closeIfBodyIsUnread(response http.Header, r *http.Request) {
+	body := exchangeOf(r).body
+	if body != nil && body.currentState() != bodyComplete {
+		response.Set("Connection", "close")
+	}
+}
+
+// rewrite prepares the request for the upstream. It runs after ReverseProxy has removed the headers that the caller lists in
+// Connection, so a caller cannot remove Sem-Token that way.
 func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 	r.Out.URL.RawQuery = r.In.URL.RawQuery // ReverseProxy drops parameters that it cannot parse, but we interpret none
 	r.SetURL(p.config.Upstream)
 
-	// The proxy often stands behind a gateway, so keep what that has said about the original request.
+	// The proxy often stands behind a gateway, so keep the headers in which the gateway describes the original request.
 	r.Out.Header["X-Forwarded-For"] = r.In.Header["X-Forwarded-For"]
 	r.SetXForwarded()
 	for _, name := range []string{"Forwarded", "X-Forwarded-Host", "X-Forwarded-Proto"} {
@@ -80,9 +111,12 @@ func (p *Proxy) modifyResponse(resp *http.Response) error {
 	p.metrics.responses.WithLabelValues(strconv.Itoa(resp.StatusCode)).Inc()
 
 	if resp.StatusCode == http.StatusSwitchingProtocols {
-		// Hide CloseWrite; see callerConn.
 		if conn, ok := resp.Body.(io.ReadWriteCloser); ok {
+			// Hide CloseWrite, for the same reason as callerConn does.
 			resp.Body = struct{ io.ReadWriteCloser }{conn}
+
+			// If ReverseProxy refuses the switch, it leaves the connection open, and the upstream would work without a permit.
+			context.AfterFunc(resp.Request.Context(), func() { _ = conn.Close() })
 		}
 		return nil
 	}
@@ -111,7 +145,7 @@ func (p *Proxy) handleUpstreamError(w http.ResponseWriter, r *http.Request, err 
 		rejectionFor(cause).ServeHTTP(w, r)
 		return
 	}
-	if callerBodyFailed(r) {
+	if body := exchangeOf(r).body; body != nil && body.currentState() == bodyFailed {
 		semhttp.Rejection{Status: http.StatusBadRequest, Code: "ERR", Message: "cannot read the body"}.ServeHTTP(w, r)
 		return
 	}

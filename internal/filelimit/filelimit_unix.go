@@ -1,12 +1,12 @@
 //go:build unix
 
-package main
+package filelimit
 
 import "syscall"
 
-// fileLimit returns the limit on open files, or 0 if it is unknown. The Go runtime has
+// Get returns the limit on open files, or 0 if it is unknown. The Go runtime has
 // already raised the soft limit to the hard one.
-func fileLimit() uint64 {
+func Get() uint64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return 0

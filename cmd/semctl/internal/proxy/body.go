@@ -1,0 +1,115 @@
+package proxy
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+)
+
+// lingerTimeout is how long a caller may go on sending its body after the response.
+const lingerTimeout = 5 * time.Second
+
+var errBodyAbandoned = errors.New("the request has ended before its body")
+
+// bodyState says how far a callerBody has been read. It leaves bodyReading once, and then never changes.
+type bodyState int
+
+const (
+	bodyReading   bodyState = iota
+	bodyComplete            // Read has returned io.EOF
+	bodyFailed              // the body was malformed or cut off, or the caller has stalled
+	bodyAbandoned           // the request was canceled or answered first
+)
+
+// callerBody is the body of a request that is being forwarded. Its reads fail if the caller stops sending.
+//
+// The transport reads it on a goroutine of its own, which can outlive the response.
+type callerBody struct {
+	source     io.ReadCloser
+	controller *http.ResponseController // its methods fail only on a closed connection, and then the reads fail too
+	timeout    time.Duration
+
+	// Invariant: once the state is bodyComplete, the connection has no read deadline. net/http goes on reading to notice a
+	// hang-up. It would take a timeout for one, and cancel all later requests on the connection.
+	mu    sync.Mutex
+	state bodyState
+}
+
+func newCallerBody(w http.ResponseWriter, source io.ReadCloser, timeout time.Duration) *callerBody {
+	b := &callerBody{source: source, controller: http.NewResponseController(w), timeout: timeout}
+
+	// An upstream can answer before it has read the whole body. By default, net/http would then discard the rest.
+	_ = b.controller.EnableFullDuplex()
+	return b
+}
+
+func (b *callerBody) Read(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.state == bodyComplete {
+		return 0, io.EOF
+	}
+	if b.state != bodyReading {
+		return 0, errBodyAbandoned
+	}
+
+	_ = b.controller.SetReadDeadline(time.Now().Add(b.timeout))
+	b.mu.Unlock()
+	n, err := b.source.Read(p)
+	b.mu.Lock()
+
+	switch {
+	case b.state == bodyAbandoned:
+		return 0, errBodyAbandoned
+	case errors.Is(err, io.EOF):
+		b.state = bodyComplete
+	case err != nil:
+		b.state = bodyFailed
+	}
+	_ = b.controller.SetReadDeadline(time.Time{})
+	return n, err
+}
+
+// Close does nothing, because the proxy calls finish instead.
+func (b *callerBody) Close() error { return nil }
+
+func (b *callerBody) currentState() bodyState {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.state
+}
+
+// abandon fails all further reads. A read that is under way fails after the grace period.
+func (b *callerBody) abandon(grace time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.state == bodyReading {
+		b.state = bodyAbandoned
+		_ = b.controller.SetReadDeadline(time.Now().Add(grace))
+	}
+}
+
+// linger sends the response, and then discards the rest of the body for up to lingerTimeout. Many clients read the response
+// only after they have sent the whole body. If the connection is closed before that, they report a broken pipe instead of
+// the status.
+func (b *callerBody) linger() {
+	if b.currentState() != bodyReading {
+		return
+	}
+	_ = b.controller.Flush()
+	b.abandon(lingerTimeout)
+	_, _ = io.Copy(io.Discard, b.source) // the connection is closed in any case
+}
+
+// finish gives up on the rest of the body. Otherwise net/http would wait for it, without a timeout, before it closes the
+// connection.
+func (b *callerBody) finish() {
+	b.abandon(0)
+	if b.currentState() == bodyComplete {
+		return
+	}
+	_ = b.controller.SetReadDeadline(time.Now())
+	_ = b.source.Close() // reports that deadline
+}
