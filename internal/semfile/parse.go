@@ -43,7 +43,7 @@ func Parse(r io.Reader) ([]Entry, error) {
 	if top.values[Section] == nil {
 		return nil, errorAt(top.Line, "%s is missing", Section)
 	}
-	return parseList(top.values[Section], Section, parseSemaphore)
+	return parseEntries(top.values[Section], parseSemaphore)
 }
 
 // decode returns the YAML documents in text.
@@ -80,7 +80,28 @@ func locate(text []byte, syntaxErr error) error {
 // ParseTemplates reads the value of Section in the server's configuration. Its entries have a well-formed glob in
 // "match", which becomes Entry.Name, and need no capacity. It returns them in the order of the file. The globs differ.
 func ParseTemplates(list *yaml.Node) ([]Entry, error) {
-	return parseList(list, Section, parseTemplate)
+	return parseEntries(list, parseTemplate)
+}
+
+// maxAliasedGroups limits the groups that aliases add to a file. Each use of an alias copies its list, so a file of
+// a few hundred kilobytes could otherwise take many gigabytes.
+const maxAliasedGroups = 100_000
+
+// parseEntries parses the value of Section.
+func parseEntries(list *yaml.Node, parse func(*yaml.Node) (Entry, error)) ([]Entry, error) {
+	aliased := 0
+	return parseList(list, Section, func(node *yaml.Node) (Entry, error) {
+		for _, child := range node.Content {
+			if child.Kind != yaml.AliasNode {
+				continue
+			}
+			aliased += len(child.Alias.Content)
+			if aliased > maxAliasedGroups {
+				return Entry{}, errorAt(child.Line, "aliases can add at most %d groups to one file", maxAliasedGroups)
+			}
+		}
+		return parse(node)
+	})
 }
 
 func parseSemaphore(node *yaml.Node) (Entry, error) {

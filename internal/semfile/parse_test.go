@@ -1,6 +1,7 @@
 package semfile
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -114,6 +115,26 @@ func TestParseNamesTheLine(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s\ngot  %v\nwant %s", test.file, err, test.want)
 		}
+	}
+}
+
+func TestAliasesAddALimitedNumberOfGroups(t *testing.T) {
+	const groups = 1000
+	var file strings.Builder
+	file.WriteString("semaphores:\n- {name: first, capacity: 1, groups: &all [")
+	for i := range groups {
+		fmt.Fprintf(&file, "{name: %d},", i)
+	}
+	file.WriteString("]}\n")
+	for i := range maxAliasedGroups/groups + 1 {
+		fmt.Fprintf(&file, "- {name: %d, capacity: 1, groups: *all}\n", i)
+	}
+
+	_, err := Parse(strings.NewReader(file.String()))
+
+	const want = "line 103: aliases can add at most 100000 groups to one file"
+	if err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }
 
