@@ -7,6 +7,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // Plan is what it takes to make a server match a file.
@@ -110,7 +111,13 @@ func (u Update) steps() transaction {
 		add(u.want.Position, client.CreateChange(u.Name, firstCapacity, options))
 	}
 	if holdsBack && !u.Created {
-		add(u.want.Position, client.ResizeChange(u.Name, 0, settings))
+		// With the old overrides, the new GROUPLIMIT could reject a waiter that fits both before and after the update.
+		// So it is at its maximum until the last step. If it were off, that step could need memory and fail.
+		interim := settings
+		if *settings.GroupLimit > 0 {
+			interim.GroupLimit = new(int64(semaphore.MaxCapacity))
+		}
+		add(u.want.Position, client.ResizeChange(u.Name, 0, interim))
 	}
 	for _, g := range u.Groups {
 		add(g.To.Position, client.GroupChange(u.Name, g.To.Name, exactOverride(g.To)))

@@ -139,6 +139,33 @@ func TestWaitersGetOnlyWhatTheNewSettingsAllow(t *testing.T) {
 	}
 }
 
+func TestWaiterThatFitsBeforeAndAfterKeepsWaiting(t *testing.T) {
+	t.Parallel()
+	s := connect(t, semservertest.Start(t))
+	inherited := entry("a", 0, semfile.Group{Name: "g"})
+	inherited.Settings.GroupLimit = semaphore.SomeInt(5)
+	overridden := entry("a", 0, limited("g", 5))
+	overridden.Settings.GroupLimit = semaphore.SomeInt(1)
+	waiters := func() int64 {
+		info, err := s.client.Info(t.Context(), "a")
+		check(t, err)
+		return info.Waiters
+	}
+
+	apply(t, s, inherited)
+	go func() { // ends when the client is closed
+		_, _ = s.client.Acquire(t.Context(), "a", client.Group("g"), client.Permits(5), client.Wait(time.Minute))
+	}()
+	testutil.Until(t, "one waits", func() bool { return waiters() == 1 })
+
+	for _, want := range []semfile.Entry{overridden, inherited} {
+		apply(t, s, want)
+		if waiters() != 1 {
+			t.Fatalf("the waiter was rejected on the way to group-limit %d", want.Settings.GroupLimit.Value)
+		}
+	}
+}
+
 func TestNewSemaphoreGrantsNothingBeforeItsLastOverride(t *testing.T) {
 	t.Parallel()
 	s := connect(t, semservertest.Start(t))
