@@ -37,7 +37,7 @@ func (c *conn) execBatch() {
 
 	c.dropStaleRequests()
 	c.chargeBuffers()
-	replies := c.callBackend(c.batch)
+	replies := c.callBackend(c.batch, c.doPipeline)
 	c.encodePages(c.batch, replies)
 
 	// Polls and dropped requests have no reply in replies.
@@ -97,8 +97,8 @@ func (c *conn) answer(call *call, reply semaphore.Reply) {
 	c.out.value(status("WAITING " + strconv.FormatInt(limit.Milliseconds(), 10)))
 }
 
-// callBackend returns a reply for each call that has a request.
-func (c *conn) callBackend(calls []call) []semaphore.Reply {
+// callBackend passes the requests of calls to do, and returns a reply for each call that has a request.
+func (c *conn) callBackend(calls []call, do func([]semaphore.Request) []semaphore.Reply) []semaphore.Reply {
 	c.requests = c.requests[:0]
 	for i := range calls {
 		if r := calls[i].request; r != nil {
@@ -110,7 +110,7 @@ func (c *conn) callBackend(calls []call) []semaphore.Reply {
 	}
 	defer clear(c.requests) // keep the array, but not the requests' strings
 
-	replies := c.server.backend.Do(c.requests)
+	replies := do(c.requests)
 
 	next := 0 // index in replies
 	for i := range calls {

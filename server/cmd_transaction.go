@@ -127,7 +127,7 @@ func handleExec(c *conn, _ []string) (any, error) {
 		return nil, err
 	}
 	c.chargeBuffers()
-	replies := c.callBackend(calls)
+	replies := c.callBackend(calls, c.server.backend.Do)
 	c.encodePages(calls, replies)
 
 	// Encode every reply even after a write has failed, so that flush revokes the grants.

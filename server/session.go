@@ -145,7 +145,7 @@ func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Repl
 		}
 	}
 
-	replies := s.c.callBackend(calls)
+	replies := s.c.callBackend(calls, s.c.doPipeline)
 	for i := range replies {
 		replies[i] = s.finish(ctx, &calls[i], replies[i])
 	}
