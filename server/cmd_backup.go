@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/backupfile"
 	"github.com/semserver/semserver/semaphore"
 )
 
-// While a backup is sent, it keeps the old version of everything that changes in memory. These limits bound that.
+// A backup keeps a copy-on-write snapshot alive until it is sent. These limits bound the memory of those snapshots.
 const (
 	maxBackups    = 2 // at a time, per server
 	maxBackupTime = 10 * time.Minute
@@ -20,6 +21,7 @@ const (
 var (
 	errNoBackups = errorf("backup and restore are only available in cluster mode; " +
 		"in Redis mode, back up Redis itself, and save the settings with semctl export")
+	errNeedsAllKeys   = semaphore.Errorf("NOPERM", "this command concerns all semaphores, but the user may access only some; add ~*")
 	errTooManyBackups = semaphore.Errorf(semaphore.CodeBusy, "this server is already sending %d backups; retry later", maxBackups)
 )
 
@@ -43,10 +45,10 @@ type Backup interface {
 
 func backupCommands() []*command {
 	return []*command{
-		{name: "sem.backup", flags: flagAdmin | flagNoMulti, handle: handleBackup,
+		{name: "sem.backup", flags: flagAdmin | flagNoMulti, allKeys: acl.Read, handle: handleBackup,
 			summary: "Returns a backup of all semaphores and their holders, for semctl backup. Cluster mode only.",
 			reply:   "The backup, as one string."},
-		{name: "sem.restore", usage: "id chunk [FORCE]", flags: flagAdmin | flagNoMulti, handle: handleRestore,
+		{name: "sem.restore", usage: "id chunk [FORCE]", flags: flagAdmin | flagNoMulti, allKeys: acl.Write, handle: handleRestore,
 			summary: "Loads the next chunk of a backup, for semctl restore. The last chunk replaces all semaphores. Cluster mode only.",
 			reply:   "0 if more chunks must follow, 1 if the restore is complete, or `INUSE` if permits are held and `FORCE` is not set."},
 	}
@@ -120,7 +122,7 @@ func handleRestore(c *conn, args []string) (any, error) {
 	}
 
 	// The backend checks these too, but only after they have gone through the log.
-	if len(id) > semaphore.MaxName {
+	if id == "" || len(id) > semaphore.MaxName {
 		return nil, errorf("the ID must have 1 to %d bytes", semaphore.MaxName)
 	}
 	chunk, err := backupfile.ParseChunk([]byte(data))

@@ -96,9 +96,24 @@ func TestInvalidRestoreDoesNotReachTheLog(t *testing.T) {
 	} {
 		c.send(command).want(want)
 	}
+	c.raw("*3\r\n$11\r\nSEM.RESTORE\r\n$0\r\n\r\n$5\r\nchunk\r\n").want("-ERR the ID must have 1 to 1024 bytes\r\n")
 	if got := backups.restores.Load(); got > 0 {
 		t.Errorf("the backend got %d chunks", got)
 	}
+}
+
+func TestBackupsNeedAccessToAllKeys(t *testing.T) {
+	_, users := withUsers(t, `user tenant on >sesame ~team-* +@semaphore
+user reader on >sesame %R~* ~team-* +@semaphore
+user admin on >sesame ~* +@admin`)
+	r := start(t, users, func(c *Config) { c.Backups = &fakeBackups{text: "a", times: 1} })
+
+	denied := "-" + errNeedsAllKeys.Error() + "\r\n"
+	const backup = "$1\r\na\r\n"
+	const reachedHandler = "-ERR syntax error\r\n"
+	r.login(t, "tenant").send("SEM.BACKUP").want(denied).send("SEM.RESTORE id chunk NOW").want(denied)
+	r.login(t, "reader").send("SEM.BACKUP").want(backup).send("SEM.RESTORE id chunk NOW").want(denied)
+	r.login(t, "admin").send("SEM.BACKUP").want(backup).send("SEM.RESTORE id chunk NOW").want(reachedHandler)
 }
 
 func TestBackupsNeedClusterMode(t *testing.T) {

@@ -18,6 +18,7 @@ type command struct {
 	reply      string // Markdown for the reference
 	flags      commandFlags
 	privileged *privilegedOption // nil if no option needs an extra permission
+	allKeys    acl.Access        // the access that the command needs to every key; 0 for most commands
 
 	// A command needs at least one of these: parse builds a request for the backend, handle executes the command in
 	// the server, and subcommands makes it a container such as CLIENT.

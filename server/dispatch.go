@@ -149,6 +149,8 @@ func authorize(user *acl.User, cmd *command, args [][]byte) error {
 		return errNoCommandPermission(cmd.fullName)
 	case cmd.keyAccess != 0 && !user.CanAccessKey(args[0], cmd.keyAccess):
 		return errNoKeyPermission
+	case cmd.allKeys != 0 && !user.CanAccessAllKeys(cmd.allKeys):
+		return errNeedsAllKeys
 	}
 	return nil
 }

@@ -90,7 +90,7 @@ func (s *Session) Permissions(key string) []string {
 
 // mayRun reports whether the user may run cmd on key. If key is empty, it ignores the user's key patterns.
 func (s *Session) mayRun(cmd *command, key string) bool {
-	if key == "" && s.c.user.CanRun(cmd.fullName) {
+	if key == "" && cmd.keyAccess != 0 && s.c.user.CanRun(cmd.fullName) {
 		return true
 	}
 	return authorize(s.c.user, cmd, [][]byte{[]byte(key)}) == nil

@@ -125,7 +125,7 @@ func (u *User) allowKeys(pattern string, access Access) error {
 	if u.allKeys {
 		return errors.New("all keys are already allowed; remove ~* or add resetkeys")
 	}
-	u.keys = append(u.keys, keyRule{pattern: glob.Compile(pattern), access: access})
+	u.keys = append(u.keys, keyRule{pattern: glob.Compile(pattern), matchesAll: pattern == "*", access: access})
 	return nil
 }
 

@@ -39,8 +39,9 @@ type User struct {
 }
 
 type keyRule struct {
-	pattern *glob.Glob
-	access  Access
+	pattern    *glob.Glob
+	matchesAll bool // the pattern is "*"
+	access     Access
 }
 
 // AllowsAnonymous reports whether the user is enabled and needs no password.
@@ -61,6 +62,16 @@ func (u *User) CanRun(name string) bool {
 func (u *User) CanAccessKey(key []byte, access Access) bool {
 	for _, rule := range u.keys {
 		if rule.access&access == access && rule.pattern.MatchBytes(key) {
+			return true
+		}
+	}
+	return u.allKeys
+}
+
+// CanAccessAllKeys reports whether the user has the given access to every key, by a rule with the pattern "*".
+func (u *User) CanAccessAllKeys(access Access) bool {
+	for _, rule := range u.keys {
+		if rule.access&access == access && rule.matchesAll {
 			return true
 		}
 	}
