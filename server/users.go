@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -49,8 +50,8 @@ func OpenUsers(path string) (*Users, error) {
 // PasswordFiles are the paths of the files with the [acl.Passwords]. Only Default is required.
 type PasswordFiles struct{ Default, Old, Metrics string }
 
-// OpenPasswords calls read to load each password file. The files are reloaded like an ACL file, unless one of them
-// is a pipe, which can be read only once.
+// OpenPasswords calls read to load each password file. An error names the file by its flag. The files are reloaded like
+// an ACL file, unless one of them is a pipe, which can be read only once.
 func OpenPasswords(files PasswordFiles, read func(path string) (string, error)) (*Users, error) {
 	u := &Users{path: files.Default}
 	load := func([][]byte) error {
@@ -62,11 +63,15 @@ func OpenPasswords(files PasswordFiles, read func(path string) (string, error)) 
 		return nil
 	}
 
+	if err := load(nil); err != nil {
+		return nil, err
+	}
+
 	paths := slices.DeleteFunc([]string{files.Default, files.Old, files.Metrics}, func(path string) bool { return path == "" })
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		if err == nil && !info.Mode().IsRegular() {
-			return u, load(nil)
+			return u, nil
 		}
 	}
 
@@ -75,15 +80,25 @@ func OpenPasswords(files PasswordFiles, read func(path string) (string, error)) 
 	return u, err
 }
 
+// read returns the passwords in the files. Its errors name the file by its flag.
 func (f PasswordFiles) read(read func(path string) (string, error)) (p acl.Passwords, err error) {
 	p.Default, err = read(f.Default)
-	if err == nil && f.Old != "" {
+	if err != nil {
+		return acl.Passwords{}, fmt.Errorf("--password-file: %w", err)
+	}
+	if f.Old != "" {
 		p.Old, err = read(f.Old)
+		if err != nil {
+			return acl.Passwords{}, fmt.Errorf("--old-password-file: %w", err)
+		}
 	}
-	if err == nil && f.Metrics != "" {
+	if f.Metrics != "" {
 		p.Metrics, err = read(f.Metrics)
+		if err != nil {
+			return acl.Passwords{}, fmt.Errorf("--metrics-password-file: %w", err)
+		}
 	}
-	return p, err
+	return p, nil
 }
 
 // AllowsAnonymous reports whether clients can connect without a password.

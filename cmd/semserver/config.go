@@ -308,7 +308,7 @@ func (c *config) loadUsers() (err error) {
 		return errors.New(`--password-file and --acl-file cannot be combined; set the password of user "default" in the ACL file`)
 	case c.passwordFiles.Default != "":
 		c.server.Users, err = server.OpenPasswords(c.passwordFiles, readSecret)
-		return wrap("--password-file", err)
+		return err
 	case c.passwordFiles.Old != "":
 		return errors.New("--old-password-file requires --password-file; in an ACL file, give the user both passwords")
 	case c.passwordFiles.Metrics != "":

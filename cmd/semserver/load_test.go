@@ -48,6 +48,12 @@ func equal[T any](t *testing.T, what string, got, want T) {
 	}
 }
 
+func TestErrorNamesThePasswordFile(t *testing.T) {
+	valid := "--password-file=" + writeFile(t, "hunter2")
+	wantError(t, "--old-password-file: open /nowhere", valid+" --old-password-file=/nowhere")
+	wantError(t, "--metrics-password-file: the first line", valid+" --metrics-password-file="+writeFile(t, ""))
+}
+
 func TestPrecedence(t *testing.T) {
 	file := "SEMSERVER_CONFIG=" + writeFile(t, "max-clients: 3\nmax-waiters: 3\nmax-semaphores: 3\njoin: file:3\nprotected-mode: no")
 	c, _ := mustLoad(t, "--max-clients=1 --join=flag:1", file, "SEMSERVER_MAX_CLIENTS=2", "SEMSERVER_MAX_WAITERS=2", "SEMSERVER_JOIN=env:2")
