@@ -189,7 +189,7 @@ func (t *commandTable) inGroup(group string) []*command {
 
 // permissions returns everything that an ACL rule can name.
 func (t *commandTable) permissions() []acl.Permission {
-	administrative := command{flags: flagAdmin}
+	administrative := command{flags: flagAdmin} // lends its categories to the permission that has no command
 	all := []acl.Permission{{Name: PermissionProfile, Categories: administrative.categories()}}
 	for name, c := range t.byName {
 		all = append(all, acl.Permission{Name: name, Categories: c.categories()})

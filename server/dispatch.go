@@ -125,7 +125,7 @@ func (c *conn) prepare(call *call, args [][]byte) error {
 	}
 	privileged := cmd.privileged
 	if privileged != nil && !c.user.CanRun(privileged.permission) && c.parser.has(privileged.option) {
-		// CAPACITY gives a client no power if the template of its key has a capacity, so that needs no permission.
+		// A template's capacity overrides CAPACITY. The option then has no effect, so it needs no permission.
 		acquire, isAcquire := call.request.(semaphore.Acquire)
 		if !isAcquire || !acquire.HasTemplateCapacity() {
 			return errNoCommandPermission(privileged.permission)

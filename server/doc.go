@@ -39,6 +39,11 @@
 // A replay or a reissue (FRESH) is never revoked. The holder had those permits before the request, so another
 // connection may be using them.
 //
+// # Templates
+//
+// The parser attaches the first template that matches the key to each SEM.ACQUIRE (templates.go). The backend uses it only
+// if the request creates the semaphore. The template travels with the request, so the backend needs no configuration.
+//
 // # Memory
 //
 // Limits are checked before memory is allocated (limits.go). Idle and blocked connections hold no buffers.

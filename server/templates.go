@@ -42,7 +42,7 @@ func (c Config) checkTemplates() error {
 	return nil
 }
 
-// checkTemplate checks the rule that follows earlier. groups is the number of groups in all of them.
+// checkTemplate checks a rule, given the rules before it. groups counts the groups of those rules and of this one.
 func (c Config) checkTemplate(rule TemplateRule, earlier []TemplateRule, groups int) error {
 	if len(earlier) == semaphore.MaxTemplates {
 		return fmt.Errorf("a server can have at most %d templates", semaphore.MaxTemplates)
@@ -74,11 +74,12 @@ func (c Config) checkTemplate(rule TemplateRule, earlier []TemplateRule, groups 
 // hides reports whether first matches every key that second matches. It recognizes only the usual mistake, as in
 // "llm-*" before "llm-large".
 func hides(first, second string) bool {
-	prefix, endsWithStar := strings.CutSuffix(first, "*")
-	if endsWithStar && strings.HasPrefix(second, prefix) {
-		return first == second || !strings.ContainsAny(prefix, `*?[\`)
+	if first == second {
+		return true
 	}
-	return first == second
+	prefix, endsWithStar := strings.CutSuffix(first, "*")
+	isLiteral := !strings.ContainsAny(prefix, `*?[\`)
+	return endsWithStar && isLiteral && strings.HasPrefix(second, prefix)
 }
 
 // templateList is a compiled list of rules.

@@ -79,7 +79,7 @@ func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int 
 
 // logExit writes the last log line and returns the exit status.
 func logExit(log *slog.Logger, err error) int {
-	// An operator has asked for a removal, so it is no error. A supervisor may well restart the node until it is shut down.
+	// An operator has asked for the removal, so it is not an error, even if a supervisor keeps restarting the node.
 	if errors.Is(err, cluster.ErrRemoved) {
 		log.Warn("stopped", "reason", oneLine(err))
 		return exitRemoved

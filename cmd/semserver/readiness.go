@@ -17,8 +17,9 @@ const (
 
 const readinessInterval = time.Second
 
-// watchReadiness logs an error if the server stays unable to execute requests, until ctx ends. The backends therefore
-// need only warn of the causes, such as a missing quorum or an unreachable Redis, which mostly pass.
+// watchReadiness logs an error if the server stays unable to execute requests. It returns when ctx ends.
+//
+// The backends log the causes, such as a missing quorum or an unreachable Redis, only as warnings, because most are brief.
 func (c *config) watchReadiness(ctx context.Context, ready func() error) {
 	message := "the server stays not ready; check that a majority of the nodes runs, can reach each other and can write to disk"
 	if c.redisMode() {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/cluster"
+	"github.com/semserver/semserver/internal/semfile"
 )
 
 // reloadable returns the keys of the configuration file that take effect without a restart. Each function applies its
@@ -15,7 +16,7 @@ import (
 func reloadable() map[string]func(a *app, fresh *config) {
 	return map[string]func(a *app, fresh *config){
 		"log-level":        func(a *app, fresh *config) { a.cfg.level.Set(parseLevel(fresh.logLevel)) },
-		"semaphores":       reloadTemplates,
+		semfile.Section:    reloadTemplates,
 		"default-capacity": reloadTemplates,
 	}
 }

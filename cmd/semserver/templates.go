@@ -47,7 +47,7 @@ func (c *config) completeServer() error {
 	return c.checkServer(c.server, c.redisMode())
 }
 
-// checkServer validates the settings of a server that has the templates of c.
+// checkServer validates cfg together with the templates of c. A reload passes the cfg that the server is running with.
 func (c *config) checkServer(cfg server.Config, redisMode bool) error {
 	cfg.Templates = c.server.Templates
 	err := cfg.Validate()

@@ -270,21 +270,24 @@ func (s *Server) getHistory(r *request) response {
 		return errorResponse(err)
 	}
 	history := s.cfg.Monitor.History(r.key())
+	history.Events = redactEvents(history.Events, r.permissions(r.key()))
+	return okResponse(history)
+}
 
-	// An event must not reveal what the user could not have read from a listing.
-	permissions := r.permissions(r.key())
+// redactEvents removes what a user with these permissions could not have read from a listing. It modifies events.
+func redactEvents(events []wire.Event, permissions []string) []wire.Event {
 	if !slices.Contains(permissions, "sem.holders") {
-		for i, e := range history.Events {
+		for i, e := range events {
 			if e.Holder != "" {
-				history.Events[i] = wire.Event{TimeMS: e.TimeMS, Type: e.Type, User: e.User}
+				events[i] = wire.Event{TimeMS: e.TimeMS, Type: e.Type, User: e.User}
 			}
 		}
 	}
 	if !slices.Contains(permissions, "sem.groups") {
 		aboutGroup := func(e wire.Event) bool { return e.Group != nil && e.Holder == "" }
-		history.Events = slices.DeleteFunc(history.Events, aboutGroup)
+		events = slices.DeleteFunc(events, aboutGroup)
 	}
-	return okResponse(history)
+	return events
 }
 
 type nodeList struct {
@@ -300,7 +303,7 @@ func listNodes(r *request) response {
 	return okResponse(nodeList{Quorum: wire.HasQuorum(nodes), Nodes: nodes})
 }
 
-// health is what every user may know about the cluster. It has no names or addresses.
+// health is what every user may know about the cluster. It lists no nodes, and Reason is the public text of /readyz.
 type health struct {
 	Ready          bool   `json:"ready"`
 	Reason         string `json:"reason,omitempty"`

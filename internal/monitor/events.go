@@ -30,8 +30,12 @@ func (m *Monitor) Replied(client semaphore.Client, request semaphore.Request, re
 		if reply.Value == semaphore.Number(1) {
 			m.logRelease(client, r, reply.Released)
 			if r.Force && m.history.infers {
-				grant := semaphore.Expiry{Holder: r.Holder, Token: reply.Released.Token, Label: reply.Released.Label}
-				m.rememberChange(time.Now(), &semaphore.Change{Kind: semaphore.ChangeReleased, Key: r.Key, User: client.User, Grant: grant})
+				m.rememberChange(time.Now(), &semaphore.Change{
+					Kind:  semaphore.ChangeReleased,
+					Key:   r.Key,
+					User:  client.User,
+					Grant: semaphore.Expiry{Holder: r.Holder, Token: reply.Released.Token, Label: reply.Released.Label},
+				})
 			}
 		}
 

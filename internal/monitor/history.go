@@ -36,7 +36,7 @@ type history struct {
 	// Invariant: there are at most maxRecords, of which at most Config.Limit are sampled.
 	records map[string]*record
 	// unsampled has the records of semaphores that are not selected, because they are new, deleted or beyond the limit.
-	// They give way to new records, the least recently changed one first.
+	// When records is full, the least recently changed of them is evicted.
 	unsampled list.List
 	// restoredAt is the time of the latest restore, or zero. That event concerns all semaphores, so it is stored once.
 	restoredAt time.Time
@@ -88,6 +88,7 @@ func (h *history) recordOf(key string) *record {
 	}
 
 	if len(h.records) == h.maxRecords {
+		// By the invariant of records, at least spareRecords of them are unsampled.
 		evicted := h.unsampled.Remove(h.unsampled.Front()).(*record)
 		delete(h.records, evicted.key)
 	}
@@ -145,11 +146,14 @@ func (h *history) deselect(key string) {
 	}
 }
 
-// noteMissing records that a selected semaphore no longer exists.
+// noteMissing infers a deletion from a selected semaphore that no longer exists.
 func (h *history) noteMissing(key string, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if r := h.records[key]; h.infers && r != nil && r.info != nil {
+
+	r := h.records[key]
+	wasSampled := r != nil && r.info != nil
+	if h.infers && wasSampled {
 		r.add(&wire.Event{TimeMS: now.UnixMilli(), Type: wire.EventDeleted})
 	}
 }
@@ -172,7 +176,7 @@ func (h *history) addSample(key string, info *semaphore.Info, readAt time.Time) 
 	}
 
 	p := point{timeMS: h.slotOf(readAt), capacity: info.Capacity, inUse: info.InUse, waiters: int32(info.Waiters)}
-	if r.info != nil && r.readAt.After(h.restoredAt) && p.timeMS-h.slotOf(r.readAt) == h.interval.Milliseconds() {
+	if h.continues(r, p) {
 		p.setRates(r.info.Counters, info.Counters, readAt.Sub(r.readAt))
 	}
 	r.addPoint(p)
@@ -184,6 +188,15 @@ func (h *history) addSample(key string, info *semaphore.Info, readAt time.Time) 
 	}
 	r.info = info
 	r.readAt = readAt
+}
+
+// continues reports whether p directly follows the previous sample of r. Across a gap or a restore, the difference between
+// their counters is not the rate of one interval. The caller must hold h.mu.
+func (h *history) continues(r *record, p point) bool {
+	if r.info == nil || !r.readAt.After(h.restoredAt) {
+		return false
+	}
+	return p.timeMS == h.slotOf(r.readAt)+h.interval.Milliseconds()
 }
 
 // setRates computes the rates from the counters of two samples.
@@ -206,6 +219,7 @@ func (p *point) setRates(before, after semaphore.Counters, elapsed time.Duration
 	}
 }
 
+// addPoint appends a sample. If there are too many, it drops the oldest.
 func (r *record) addPoint(p point) {
 	if r.points == nil {
 		r.points = make([]point, 0, maxPoints) // append would allocate half as much again
@@ -263,6 +277,7 @@ func (h *history) copyOf(key string) (points []point, events []*wire.Event, samp
 	return slices.Clone(r.points), events, r.unsampled == nil
 }
 
+// noteRestore records that a backup has replaced all semaphores.
 func (h *history) noteRestore(at time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

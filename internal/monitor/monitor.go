@@ -22,7 +22,7 @@ type Config struct {
 
 	// HistoryInterval is the time between two samples of the history; 0 switches the history off.
 	HistoryInterval time.Duration
-	// InferChanges must be set unless the backend calls Monitor.Applied. The history then makes do with what this server
+	// InferChanges must be set unless the backend calls Monitor.Applied. The history then uses only what this server
 	// sees: its samples, its replies, and Monitor.Expired.
 	InferChanges bool
 }

@@ -73,8 +73,9 @@ type Reader interface {
 	Do(requests []semaphore.Request) []semaphore.Reply
 }
 
-// ReadBackend reads the backend whenever a scrape waits, with a pause after each read. It also takes the history's samples
-// from sampled, which gets only Inspect and Scan requests, and may be stale. It returns when ctx ends.
+// ReadBackend reads the backend whenever a scrape waits, with a pause after each read. It returns when ctx ends.
+//
+// It also reads the history's samples from sampled. That reader gets only Inspect and Scan requests, and may be stale.
 func (m *Monitor) ReadBackend(ctx context.Context, backend, sampled Reader) {
 	sampleDue := m.nextSample()
 	for {
