@@ -71,10 +71,10 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	if err := c.beginAcquisition(); err != nil {
+	if err := c.beginPending(); err != nil {
 		return nil, err
 	}
-	defer c.acquisitions.Done()
+	defer c.pending.Done()
 
 	a := &acquisition{wait: newWait(r, c.now()), client: c}
 	g, err := a.run(ctx)
@@ -314,7 +314,7 @@ func (a *acquisition) abandon(err error) {
 	mayBeQueued := a.timeout > 0 && !errors.Is(err, ErrSuperseded)
 
 	done := make(chan struct{})
-	a.client.acquisitions.Go(func() {
+	a.client.pending.Go(func() {
 		defer close(done)
 		a.cleanUp(mayBeQueued)
 	})

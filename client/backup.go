@@ -120,7 +120,8 @@ func (c *Client) Restore(ctx context.Context, r io.Reader, force bool) (BackupIn
 			info = newBackupInfo(chunk.Summary)
 			err = c.finishRestore(ctx, args)
 		} else {
-			_, err = query[bool](ctx, c, readOnly, args...) // nobody sees a chunk until the last one has arrived
+			// These chunks count as readOnly, because they have no visible effect until the last one has arrived.
+			_, err = query[bool](ctx, c, readOnly, args...)
 		}
 		if err != nil {
 			return BackupInfo{}, err

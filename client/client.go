@@ -66,14 +66,14 @@ type Client struct {
 	ctx    context.Context // canceled by Close
 	cancel context.CancelCauseFunc
 
-	// Invariant: no call of Acquire joins acquisitions after ctx is canceled, so Close cannot miss one. Both
-	// steps happen under mu.
-	mu           sync.Mutex
-	acquisitions sync.WaitGroup // calls of Acquire, their cleanup, and releases of ReleaseAsync
+	// pending counts the work for which Close keeps the connection open: calls of Acquire, their cleanup, and the releases
+	// of ReleaseAsync.
+	// Invariant: no call joins pending after ctx is canceled, so Close cannot miss one. Both steps happen under mu.
+	mu      sync.Mutex
+	pending sync.WaitGroup
 
 	// renewers counts the goroutines that renew permits.
-	// Invariant: only a call that is counted in acquisitions starts one. Close therefore waits for acquisitions
-	// first.
+	// Invariant: only a call that is counted in pending starts one. Close therefore waits for pending first.
 	renewers sync.WaitGroup
 }
 
@@ -125,8 +125,8 @@ func (c *Client) Ready(ctx context.Context) error {
 	return err
 }
 
-// Close ends pending requests and disconnects. Waiting requests get up to a second to leave the queue, and so do the
-// releases of [Permit.ReleaseAsync] to finish.
+// Close ends pending requests and disconnects. It first gives waiting requests up to a second to leave the queue.
+// The releases of [Permit.ReleaseAsync] have the same second to finish.
 //
 // Close does not release permits, because their work may still be running. They are lost with the reason
 // ErrClosed, and their leases expire. Close is idempotent and always returns nil.
@@ -138,7 +138,7 @@ func (c *Client) Close() error {
 	// The canceled calls of Acquire still need the connection to leave their queues. If they take too long, the
 	// timer disconnects, which makes their commands fail.
 	timer := time.AfterFunc(cleanupTimeout, c.failover.close)
-	c.acquisitions.Wait()
+	c.pending.Wait()
 	timer.Stop()
 
 	c.failover.close()
@@ -146,13 +146,13 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// beginAcquisition adds the caller to c.acquisitions, or returns ErrClosed.
-func (c *Client) beginAcquisition() error {
+// beginPending adds the caller to c.pending, or returns ErrClosed.
+func (c *Client) beginPending() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
 		return ErrClosed
 	}
-	c.acquisitions.Add(1)
+	c.pending.Add(1)
 	return nil
 }

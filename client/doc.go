@@ -36,6 +36,7 @@
 //	failover.go     replaces a failed connection, and declares outages
 //	command.go      retries all commands other than SEM.ACQUIRE
 //	transaction.go  sends changes of settings between MULTI and EXEC
+//	backup.go       streams a backup on a connection of its own, and restores one in chunks
 //	waits.go        sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL
 //	acquire.go      turns the outcome of a wait into a permit, or undoes a failed wait
 //	failopen.go     applies the limit and the delay of FailOpen
@@ -43,5 +44,5 @@
 //	permitstate.go  sends the renewals of a permit, handles its loss, and releases it
 //
 // The failover has one goroutine, its connection has a reader and a writer, and each permit has a
-// renewer. [Client.Close] stops them all and waits.
+// renewer. [Permit.ReleaseAsync] starts one that awaits the reply. [Client.Close] stops them all and waits.
 package client

@@ -121,7 +121,8 @@ func (p *Permit) RenewErr() error { return p.state.renewer.current().err }
 // the last value, and the server then charges or refunds the difference. Without a call, the estimate stands. It also
 // stands if the permit expires, as it does after Detach, or after ReleaseAt with a time in the future.
 //
-// A negative cost is logged and ignored, because it would make the release fail. So is a call after the permit has ended.
+// A negative cost is logged and ignored, because it would make the release fail. A call after the release is logged and
+// ignored too.
 func (p *Permit) Settle(cost int64) { p.state.settle(cost) }
 
 // Release releases the permit. It takes no context, because it must also run after cancellation,

@@ -267,7 +267,7 @@ func (s *permitState) release() error {
 
 // releaseAsync finishes Permit.ReleaseAsync.
 func (s *permitState) releaseAsync() {
-	if err := s.client.beginAcquisition(); err != nil {
+	if err := s.client.beginPending(); err != nil {
 		return // the client is closed, so the lease expires
 	}
 
@@ -283,7 +283,7 @@ func (s *permitState) releaseAsync() {
 	}
 
 	go func() {
-		defer s.client.acquisitions.Done()
+		defer s.client.pending.Done()
 		if sent {
 			select {
 			case reply := <-answered:

@@ -58,7 +58,8 @@ func (c *Client) Validate(ctx context.Context, changes ...Change) error {
 	return c.transact(ctx, readOnly, changes)
 }
 
-// transact uses a connection of its own. On the shared one, a renewal could slip into the transaction.
+// transact queues the changes, and executes them unless effect is readOnly. It uses a connection of its own. On the
+// shared one, a renewal could slip into the transaction.
 func (c *Client) transact(ctx context.Context, effect effect, changes []Change) error {
 	if len(changes) > MaxChanges {
 		return fmt.Errorf("%w: a transaction has at most %d changes, not %d", ErrInvalid, MaxChanges, len(changes))
@@ -74,8 +75,11 @@ func (c *Client) transact(ctx context.Context, effect effect, changes []Change) 
 
 	reply, err := c.failover.execSlow(ctx, effect, probeReady, func(socket *resp.Conn) (any, error) {
 		rejection, err := queueChanges(socket, changes)
-		if err != nil || rejection != nil || effect == readOnly {
-			return rejection, err // closing the connection discards the transaction
+		if err != nil || rejection != nil {
+			return rejection, err
+		}
+		if effect == readOnly {
+			return nil, nil // closing the connection discards the transaction
 		}
 		return execChanges(socket)
 	})
@@ -85,7 +89,8 @@ func (c *Client) transact(ctx context.Context, effect effect, changes []Change) 
 	return err
 }
 
-// queueChanges starts a transaction, and returns the first rejection, or nil.
+// queueChanges starts a transaction, and returns the first rejection, or nil. As for any exchange, a rejection is a reply
+// and ends the request, whereas err leads to a retry.
 func queueChanges(socket *resp.Conn, changes []Change) (rejection any, err error) {
 	// Wait for this reply. If MULTI is denied, the server would run pipelined changes at once.
 	reply, err := socket.Do("MULTI")
