@@ -20,9 +20,7 @@ import (
 )
 
 type acquireOptions struct {
-	name      string
-	capacity  int64 // 0 if the semaphore must exist
-	permits   int64
+	limit     run.Limit
 	request   requestFlags
 	showSlots bool
 }
@@ -43,14 +41,14 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 			if err := opts.request.validate(cmd); err != nil {
 				return err
 			}
-			opts.name = args[0]
-			return a.withSemaphore(cmd, opts.name, opts.run)
+			opts.limit.Name = args[0]
+			return a.withSemaphore(cmd, opts.limit.Name, opts.run)
 		},
 	}
 
 	flags := cmd.Flags()
-	define(flags, &opts.capacity, "capacity", "", intAtLeast(1), "create the semaphore with `n` permits if it does not exist")
-	define(flags, &opts.permits, "permits", "1", intAtLeast(1), "acquire `n` permits at once")
+	define(flags, &opts.limit.Capacity, "capacity", "", intAtLeast(1), "create the semaphore with `n` permits if it does not exist")
+	define(flags, &opts.limit.Permits, "permits", "1", intAtLeast(1), "acquire `n` permits at once")
 	opts.request.define(flags, "0s")
 	flags.BoolVar(&opts.showSlots, "slots", false, "print all slots, not only the first")
 	return cmd
@@ -60,12 +58,10 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 	// If stdout is closed, SIGPIPE would kill semctl before it can release the permit that it failed to print.
 	signal.Ignore(syscall.SIGPIPE)
 
-	options := append(opts.request.options(), client.Permits(opts.permits), client.Wait(opts.request.wait))
-	if opts.capacity != 0 {
-		options = append(options, client.Capacity(opts.capacity))
-	}
+	options := append(opts.request.options(), opts.limit.Options()...)
+	options = append(options, client.Wait(opts.request.wait))
 
-	p, err := c.Acquire(ctx, opts.name, options...)
+	p, err := c.Acquire(ctx, opts.limit.Name, options...)
 	noPermit, refused := errors.AsType[*client.NoPermitError](err)
 	switch {
 	case err == nil:
@@ -78,16 +74,16 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 	}
 
 	// Check the capacity after a refusal too, because a lower one than the user expects may be the reason.
-	actual, warning := run.CapacityWarning(ctx, c, opts.name, opts.capacity)
+	actual, warning := opts.limit.CapacityWarning(ctx, c)
 	if warning != "" {
-		o := object{{"event", "capacity"}, {"semaphore", opts.name}, {"capacity", actual}}
-		out.log(o, termtext.Quote(opts.name)+": "+warning)
+		o := object{{"event", "capacity"}, {"semaphore", opts.limit.Name}, {"capacity", actual}}
+		out.log(o, termtext.Quote(opts.limit.Name)+": warning: "+warning)
 	}
 	return err
 }
 
 func (opts *acquireOptions) printGrant(out *printer, p *client.Permit) error {
-	permits := opts.permits
+	permits := opts.limit.Permits
 	o := object{{"semaphore", p.Name()}, {"granted", true}, {"permits", permits}}.with(wireGrant(p))
 
 	rows := []row{
@@ -127,7 +123,8 @@ func (r *requestFlags) detachOrRelease(p *client.Permit, printErr error) error {
 	return cmp.Or(printErr, detachErr)
 }
 
-// requestFlags are the flags that acquire and run share. Zero values are left to the server.
+// requestFlags are the flags that acquire, run and proxy share. Zero values are left to the server. The proxy has only some
+// of them, and defines those with its own help texts.
 type requestFlags struct {
 	cost       int64
 	wait       time.Duration
@@ -168,7 +165,6 @@ func (r *requestFlags) validate(cmd *cobra.Command) error {
 // options converts all flags but --wait, which run shares between its semaphores.
 func (r *requestFlags) options() []client.Option {
 	options := []client.Option{
-		client.Label(r.label),
 		client.Group(r.group),
 		client.Priority(r.priority),
 		client.MaxWaiters(r.maxWaiters),
@@ -177,6 +173,9 @@ func (r *requestFlags) options() []client.Option {
 		options = append(options, client.Holder(r.holder))
 	} else {
 		options = append(options, client.HolderPrefix(holderPrefix()))
+	}
+	if r.label != "" { // an empty label would replace the proxy's default
+		options = append(options, client.Label(r.label))
 	}
 	if r.cost != 0 {
 		options = append(options, client.Cost(r.cost))

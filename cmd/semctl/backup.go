@@ -24,7 +24,7 @@ const (
 	backupName = "semserver-20060102T150405Z.backup"
 	// tempName is the pattern of the name that a backup has until it is complete.
 	tempName = ".semserver-*.tmp"
-	// abandonedAfter is how long a temporary file must be unchanged until --keep takes it for the rest of a killed run.
+	// abandonedAfter is how long a temporary file must be unchanged before --keep deletes it as the leftover of a killed run.
 	abandonedAfter = time.Hour
 )
 
@@ -45,13 +45,10 @@ directory, the backup gets a name with the time in UTC. "-" is standard output.`
   semctl backup /var/backups/semserver --keep 24`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.path = args[0]
-			if cmd.Flags().Changed("keep") && opts.keep < 1 {
-				return errors.New("--keep must be at least 1")
-			}
 			return a.withClient(cmd, opts.run)
 		},
 	}
-	cmd.Flags().Int64Var(&opts.keep, "keep", 0, "delete all but the newest `N` backups in the directory afterwards")
+	define(cmd.Flags(), &opts.keep, "keep", "", intAtLeast(1), "delete all but the newest `n` backups in the directory afterwards")
 	return cmd
 }
 
@@ -96,7 +93,7 @@ func (opts *backupOptions) target(now time.Time) (string, error) {
 	case opts.path == "" || strings.HasSuffix(opts.path, string(filepath.Separator)):
 		return "", fmt.Errorf("%q is not a directory", opts.path)
 	case opts.keep > 0:
-		return "", fmt.Errorf("--keep needs a directory, and %s is none", opts.path)
+		return "", fmt.Errorf("--keep needs a directory, and %s is not one", opts.path)
 	case opts.path == "-" && isTerminal(os.Stdout):
 		return "", errors.New("a backup is binary; redirect standard output, or name a file")
 	case opts.path == "-":
@@ -123,7 +120,7 @@ func writeAtomically(path string, write func(io.Writer) error) error {
 		return fmt.Errorf("create a file in %s: %w", dir, err)
 	}
 	defer func() {
-		// Both fail after a success, and neither can be helped after a failure.
+		// After a success, the file is already closed and renamed. After a failure, the first error is the one to report.
 		_ = temp.Close()
 		_ = os.Remove(temp.Name())
 	}()

@@ -8,6 +8,7 @@
 //	connection.go  connection flags and environment variables
 //	flags.go       parsing of flags and arguments
 //	limits.go      the repeatable --sem, with its --capacity and --permits
+//	settings.go    the flags for the settings of a semaphore or a group
 //	output.go      tables and messages
 //	json.go        the objects of --json
 //	errors.go      error messages and exit statuses

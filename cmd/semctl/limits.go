@@ -6,14 +6,9 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-)
 
-// limit is one --sem with the flags that belong to it. A number is 0 if its flag was not given.
-type limit struct {
-	name     string
-	capacity int64
-	permits  int64
-}
+	"github.com/semserver/semserver/cmd/semctl/internal/run"
+)
 
 // limitFlags are the flags --sem, --capacity and --permits of the commands that can take several semaphores.
 type limitFlags struct {
@@ -61,17 +56,17 @@ func (f *limitFlags) define(a *app, cmd *cobra.Command) {
 
 // limits returns at least one limit, in the order of --sem, or a usage error. Each --capacity and --permits belongs to
 // the --sem before it. With only one --sem, they can also come first.
-func (f *limitFlags) limits() ([]limit, error) {
+func (f *limitFlags) limits() ([]run.Limit, error) {
 	if len(f.names) == 0 {
 		return nil, errors.New("--sem is required")
 	}
 
-	limits := make([]limit, len(f.names))
+	limits := make([]run.Limit, len(f.names))
 	for i, name := range f.names {
 		if slices.Contains(f.names[:i], name) {
 			return nil, fmt.Errorf("--sem %q is given twice; to acquire several of its permits, use --permits", name)
 		}
-		limits[i].name = name
+		limits[i].Name = name
 	}
 
 	for _, number := range f.numbers {
@@ -80,12 +75,12 @@ func (f *limitFlags) limits() ([]limit, error) {
 		}
 		owner := &limits[max(number.sem, 0)]
 
-		field := &owner.capacity
+		field := &owner.Capacity
 		if number.flag == "permits" {
-			field = &owner.permits
+			field = &owner.Permits
 		}
 		if *field != 0 {
-			return nil, fmt.Errorf("--%s is given twice for --sem %q", number.flag, owner.name)
+			return nil, fmt.Errorf("--%s is given twice for --sem %q", number.flag, owner.Name)
 		}
 		*field = number.value
 	}

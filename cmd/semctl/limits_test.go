@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/cmd/semctl/internal/run"
 )
 
-func parseLimits(commandLine string) ([]limit, error) {
+func parseLimits(commandLine string) ([]run.Limit, error) {
 	var flags limitFlags
 	cmd := &cobra.Command{}
 	flags.define(newApp(), cmd)
@@ -24,11 +26,13 @@ func parseLimits(commandLine string) ([]limit, error) {
 }
 
 func TestLimitFlags(t *testing.T) {
-	for commandLine, want := range map[string][]limit{
-		"--sem a":                          {{"a", 0, 0}},
-		"--capacity 3 --sem a --permits 2": {{"a", 3, 2}},
-		"--sem b --sem a --capacity 3":     {{"b", 0, 0}, {"a", 3, 0}},
-		"--sem a --permits 2 --capacity 4 --sem b --sem c --capacity 5 --permits 3": {{"a", 4, 2}, {"b", 0, 0}, {"c", 5, 3}},
+	for commandLine, want := range map[string][]run.Limit{
+		"--sem a":                          {{Name: "a"}},
+		"--capacity 3 --sem a --permits 2": {{Name: "a", Capacity: 3, Permits: 2}},
+		"--sem b --sem a --capacity 3":     {{Name: "b"}, {Name: "a", Capacity: 3}},
+		"--sem a --permits 2 --capacity 4 --sem b --sem c --capacity 5 --permits 3": {
+			{Name: "a", Capacity: 4, Permits: 2}, {Name: "b"}, {Name: "c", Capacity: 5, Permits: 3},
+		},
 	} {
 		got, err := parseLimits(commandLine)
 		if err != nil || !slices.Equal(got, want) {

@@ -54,15 +54,8 @@ type proxyOptions struct {
 	upstreamCA    string
 
 	limitFlags limitFlags
-	limits     []limit // set by validate
-
-	wait       time.Duration
-	lease      time.Duration
-	maxWaiters int64
-	label      string
-	group      string
-	priority   time.Duration
-	cost       int64
+	limits     []run.Limit // set by validate
+	request    requestFlags
 
 	pauseOn429 string // "off", "semaphore" or "group"
 	maxPause   time.Duration
@@ -122,19 +115,19 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 	flags.StringArrayVar(&config.Exempt, "exempt", nil, "exact `path` that needs no permit, such as /health; can be repeated")
 
 	opts.limitFlags.define(a, cmd)
-	define(flags, &opts.wait, "wait", "30s", durationAtLeast(0), "maximum `time` in the queue")
-	define(flags, &opts.maxWaiters, "max-waiters", "", intAtLeast(1), "answer 429 at once if the group already has `n` waiters")
-	define(flags, &opts.lease, "lease", "", durationAtLeast(client.MinLease),
+	define(flags, &opts.request.wait, "wait", "30s", durationAtLeast(0), "maximum `time` in the queue")
+	define(flags, &opts.request.maxWaiters, "max-waiters", "", intAtLeast(1), "answer 429 at once if the group already has `n` waiters")
+	define(flags, &opts.request.lease, "lease", "", durationAtLeast(client.MinLease),
 		"`time` until the permits of a crashed proxy expire (default: set by the semaphore or server)")
-	flags.StringVar(&opts.label, "label", "", "`text` to show in lists of holders and waiters (default: method and caller's address)")
+	flags.StringVar(&opts.request.label, "label", "", "`text` to show in lists of holders and waiters (default: method and caller's address)")
 
 	define(flags, &config.Headers.Group, "group-header", "", parseHeaderName, "`header` that names the tenant; groups share the permits fairly")
 	flags.BoolVar(&config.Headers.HashGroup, "group-hash", false, "use the first 16 digits of that header's SHA-256 as the group, for credentials")
 	define(flags, &config.Headers.Priority, "priority-header", "", parseHeaderName, "`header` with a head start in the group's queue, such as 30s")
 	define(flags, &config.Headers.Cost, "cost-header", "", parseHeaderName, "`header` with the tokens to take from the budget")
-	flags.StringVar(&opts.group, "group", "", "group `name` of requests without that header")
-	define(flags, &opts.priority, "priority", "", durationAtLeast(0), "head start of requests without that header, as a `time` of up to 24h")
-	define(flags, &opts.cost, "cost", "", semfile.ParseAmount, "`tokens` to take for requests without that header (default 1)")
+	flags.StringVar(&opts.request.group, "group", "", "group `name` of requests without that header")
+	define(flags, &opts.request.priority, "priority", "", durationAtLeast(0), "head start of requests without that header, as a `time` of up to 24h")
+	define(flags, &opts.request.cost, "cost", "", semfile.ParseAmount, "`tokens` to take for requests without that header (default 1)")
 
 	defineChoice(cmd, &opts.pauseOn429, "pause-on-429",
 		"`scope` to pause if the upstream answers 429 with Retry-After: off, semaphore or group", "off", "semaphore", "group")
@@ -155,7 +148,7 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 
 func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 	headers := opts.config.Headers
-	hasGroups := headers.Group != "" || opts.group != ""
+	hasGroups := headers.Group != "" || opts.request.group != ""
 	given := cmd.Flags().Changed
 	switch {
 	case opts.config.Upstream == nil:
@@ -189,28 +182,8 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 func (opts *proxyOptions) failsOpen() bool { return opts.onUnavailable == "forward" }
 
 // acquireOptions returns the options for one limit, before the headers of a request add theirs.
-func (opts *proxyOptions) acquireOptions(l limit) []client.Option {
-	options := []client.Option{
-		client.HolderPrefix(holderPrefix()),
-		client.Group(opts.group),
-		client.Priority(opts.priority),
-		client.MaxWaiters(opts.maxWaiters),
-	}
-	if l.capacity != 0 {
-		options = append(options, client.Capacity(l.capacity))
-	}
-	if l.permits != 0 {
-		options = append(options, client.Permits(l.permits))
-	}
-	if opts.lease != 0 {
-		options = append(options, client.Lease(opts.lease))
-	}
-	if opts.label != "" {
-		options = append(options, client.Label(opts.label))
-	}
-	if opts.cost != 0 {
-		options = append(options, client.Cost(opts.cost))
-	}
+func (opts *proxyOptions) acquireOptions(l run.Limit) []client.Option {
+	options := append(opts.request.options(), l.Options()...)
 	if opts.failsOpen() {
 		options = append(options, client.FailOpen(), client.FailOpenDelay(opts.unavailableDelay))
 	}
@@ -228,8 +201,8 @@ func (opts *proxyOptions) proxyConfig(c *client.Client, logger *slog.Logger) (pr
 	config.FailsOpen = opts.failsOpen()
 	config.FileLimit = filelimit.Get()
 
-	config.Wait = opts.wait
-	if opts.wait == 0 {
+	config.Wait = opts.request.wait
+	if opts.request.wait == 0 {
 		config.Wait = -1 // to package semhttp, 0 means no limit
 	}
 	if opts.pauseOn429 != "off" {
@@ -243,10 +216,10 @@ func (opts *proxyOptions) proxyConfig(c *client.Client, logger *slog.Logger) (pr
 	cancel()
 	for _, l := range opts.limits {
 		options := opts.acquireOptions(l)
-		if _, err := c.Acquire(canceled, l.name, options...); errors.Is(err, client.ErrInvalid) {
+		if _, err := c.Acquire(canceled, l.Name, options...); errors.Is(err, client.ErrInvalid) {
 			return config, err
 		}
-		config.Limits = append(config.Limits, semhttp.Limit{Name: l.name, Options: options})
+		config.Limits = append(config.Limits, semhttp.Limit{Name: l.Name, Options: options})
 	}
 
 	if opts.upstreamCA == "" {
@@ -325,9 +298,9 @@ func (opts *proxyOptions) checkServer(ctx context.Context, c *client.Client, log
 	}
 
 	for _, l := range opts.limits {
-		_, warning := run.CapacityWarning(ctx, c, l.name, l.capacity)
+		_, warning := l.CapacityWarning(ctx, c)
 		if warning != "" {
-			logger.Warn(strings.TrimPrefix(warning, "warning: "), "semaphore", l.name)
+			logger.Warn(warning, "semaphore", l.Name)
 		}
 	}
 }

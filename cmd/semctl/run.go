@@ -137,7 +137,7 @@ func (opts *runOptions) validate(cmd *cobra.Command) error {
 func (opts *runOptions) failsOpen() bool { return opts.onUnavailable == "run" }
 
 // runnerConfig completes the runner's configuration with the request.
-func (opts *runOptions) runnerConfig(limits []limit) run.Config {
+func (opts *runOptions) runnerConfig(limits []run.Limit) run.Config {
 	request := opts.request
 	if opts.try {
 		request.wait = 0
@@ -147,9 +147,7 @@ func (opts *runOptions) runnerConfig(limits []limit) run.Config {
 	}
 
 	cfg := opts.runner
-	for _, l := range limits {
-		cfg.Limits = append(cfg.Limits, run.Limit{Name: l.name, Capacity: l.capacity, Permits: l.permits})
-	}
+	cfg.Limits = limits
 	cfg.Wait = request.wait
 	cfg.FailOpen = opts.failsOpen()
 	cfg.Group = request.group
@@ -163,7 +161,7 @@ func (opts *runOptions) runnerConfig(limits []limit) run.Config {
 	return cfg
 }
 
-func (opts *runOptions) run(limits []limit, servers client.Config, out *printer) error {
+func (opts *runOptions) run(limits []run.Limit, servers client.Config, out *printer) error {
 	cfg := opts.runnerConfig(limits)
 	cfg.Client = servers
 	cfg.JSON = out.json

@@ -69,7 +69,8 @@ func (r *Runner) acquire() (held claims, status int, err error) {
 	return nil, 0, err
 }
 
-// lostToOutage reports whether a permit is lost in a way that FailOpen tolerates.
+// lostToOutage reports whether a permit is lost in a way that FailOpen tolerates. Only such a loss leaves the permit's
+// context alive.
 func lostToOutage(held claims) bool {
 	lost := held.firstLost()
 	return lost != nil && lost.permit.Context().Err() == nil
@@ -104,14 +105,10 @@ func (r *Runner) acquireInOrder(ctx context.Context, start time.Time) (held clai
 // await waits for the permit of c. It gives up as soon as one of the earlier permits is lost.
 func (r *Runner) await(ctx context.Context, c *claim, earlier claims, start time.Time) (*client.Permit, error) {
 	progress := &progress{Runner: r, claim: c, start: start, disabled: r.cfg.Quiet}
-	options := append(slices.Clone(r.cfg.Options),
-		client.Permits(max(1, c.Permits)),
+	options := append(slices.Concat(r.cfg.Options, c.Options()),
 		client.Wait(max(0, r.cfg.Wait-time.Since(start))), // when the time is up, a free permit is still taken
 		client.OnWait(progress.poll),
 	)
-	if c.Capacity != 0 {
-		options = append(options, client.Capacity(c.Capacity))
-	}
 	if r.cfg.FailOpen {
 		options = append(options, client.FailOpen())
 	}
@@ -135,9 +132,9 @@ func (r *Runner) checkCapacity(ctx context.Context, c *claim) {
 	if c.capacityChecked {
 		return
 	}
-	actual, warning := CapacityWarning(ctx, r.client, c.Name, c.Capacity)
+	actual, warning := c.CapacityWarning(ctx, r.client)
 	if warning != "" {
-		c.report.printf(event{Event: "capacity", Capacity: &actual}, "%s", warning)
+		c.report.printf(event{Event: "capacity", Capacity: &actual}, "warning: %s", warning)
 	}
 	c.capacityChecked = warning != "" || ctx.Err() == nil
 }

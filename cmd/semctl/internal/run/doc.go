@@ -11,6 +11,8 @@
 //
 // Each permit has its own timeline, because the leases can differ. The job follows the one that is furthest along.
 //
+// A claim (claim.go) is the request for one permit, and a guard (guard.go) follows its lease while the job runs.
+//
 // The supervisor (supervisor.go) sends both signals, at the times that deadline.go computes. It never blocks on
 // the network or on stderr.
 //

@@ -34,13 +34,6 @@ const (
 	Keep   OnLost = "keep"   // let the job run
 )
 
-// Limit is one of the semaphores that a job needs.
-type Limit struct {
-	Name     string
-	Capacity int64 // creates the semaphore if it does not exist; 0 if it must exist
-	Permits  int64 // 0 for one
-}
-
 // Config configures a Runner.
 type Config struct {
 	Client   client.Config

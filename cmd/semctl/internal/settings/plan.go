@@ -85,7 +85,7 @@ const otherSteps = 3
 // maxSteps is an upper bound for the length of steps.
 func (u Update) maxSteps() int { return otherSteps + len(u.Groups) }
 
-// steps returns the commands of the update. Each of them is safe to repeat.
+// steps returns the commands of the update. Each of them is idempotent.
 func (u Update) steps() transaction {
 	var steps transaction
 	add := func(position semfile.Position, change client.Change) {
@@ -131,7 +131,7 @@ func (u Update) steps() transaction {
 // batch is a series of updates that fit into one transaction, or a single update that needs several.
 type batch []Update
 
-// batches is an iterator that divides the updates into batches.
+// batches is an iter.Seq that divides the updates into batches.
 func (p *Plan) batches(yield func(batch) bool) {
 	for rest := p.Updates; len(rest) > 0; {
 		n := 1
@@ -230,7 +230,7 @@ func (s *Server) commit(ctx context.Context, b batch) (diffs []Diff, unknown []s
 			return nil, b.names(), err
 		}
 
-		// A transaction has no rollback, so the server knows best which parts are in force.
+		// A transaction has no rollback, so ask the server which of its changes were made.
 		diffs, readErr := s.changesSince(ctx, b)
 		if readErr != nil {
 			return nil, b.names(), err
