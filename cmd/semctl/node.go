@@ -25,8 +25,9 @@ func newNodeListCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the nodes",
-		Long: "List the nodes of the cluster. SELF marks the node that replied, and LAG is how many log entries a node is\n" +
-			"behind the leader. If no node has the role leader, the cluster has no quorum or is holding an election.",
+		Long: `List the nodes of the cluster. SELF marks the node that replied, and LAG is how
+many log entries a node is behind the leader. If no node has the role leader,
+the cluster has no quorum or is holding an election.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withClient(cmd, runNodeList)
 		},

@@ -44,9 +44,6 @@ invent groups, and choose their own priority and cost.
 
 At SIGTERM, the proxy accepts no more requests, and lets the others finish.`
 
-// credentialHeaders are the headers whose values must not become the names of groups, which anyone with read access can list.
-var credentialHeaders = []string{"Api-Key", "Authorization", "Cookie", "Proxy-Authorization", "X-Api-Key", "X-Goog-Api-Key"}
-
 type proxyOptions struct {
 	config        proxy.Config // the fields that flags set directly; proxyConfig adds the others
 	listen        string
@@ -157,7 +154,7 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 		return errors.New("--upstream-ca requires an https:// upstream")
 	case headers.HashGroup && headers.Group == "":
 		return errors.New("--group-hash requires --group-header")
-	case !headers.HashGroup && slices.Contains(credentialHeaders, headers.Group):
+	case !headers.HashGroup && carriesCredentials(headers.Group):
 		return fmt.Errorf("--group-header %s requires --group-hash, or the list of groups would reveal the credentials", headers.Group)
 	case opts.pauseOn429 == "group" && !hasGroups:
 		return errors.New("--pause-on-429 group requires --group-header or --group")
@@ -177,6 +174,12 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 
 	opts.limits, err = opts.limitFlags.limits()
 	return err
+}
+
+// carriesCredentials reports whether the values of a header are secret. They must not become the names of groups, which
+// anyone with read access can list.
+func carriesCredentials(header string) bool {
+	return slices.Contains([]string{"Api-Key", "Authorization", "Cookie", "Proxy-Authorization", "X-Api-Key", "X-Goog-Api-Key"}, header)
 }
 
 func (opts *proxyOptions) failsOpen() bool { return opts.onUnavailable == "forward" }
