@@ -185,13 +185,20 @@ func (c *config) loadFile(flags *pflag.FlagSet) error {
 	}
 	defer func() { _ = file.Close() }()
 
-	var settings map[string]yaml.Node
-	decoder := yaml.NewDecoder(file)
-	if err := decoder.Decode(&settings); err != nil && !errors.Is(err, io.EOF) {
+	root, err := semfile.Decode(file)
+	if err != nil {
 		return err
 	}
-	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return errors.New("expected a single YAML document")
+	if root == nil || root.Tag == "!!null" {
+		return nil // a file without settings, such as one with only comments
+	}
+	if root.Kind != yaml.MappingNode {
+		return fmt.Errorf(`line %d: expected keys and values, such as "max-clients: 100"`, root.Line)
+	}
+
+	var settings map[string]yaml.Node
+	if err := root.Decode(&settings); err != nil {
+		return err
 	}
 
 	// Sorted, so that a file with several mistakes always reports the same one.

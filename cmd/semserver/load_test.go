@@ -99,15 +99,18 @@ func TestEnvironment(t *testing.T) {
 
 func TestInvalidFile(t *testing.T) {
 	for text, want := range map[string]string{
-		"max-client: 5":       `line 1: unknown setting "max-client"`,
-		"{}\n---\nhold: 1s":   "single YAML document",
-		"help: true":          "unknown setting",
-		"config: other.yaml":  "unknown setting",
-		"max-clients: [1, 2]": "expected a single value",
-		"listen:":             "expected a single value",
-		"join: [[a]]":         "expected a single value",
-		"\nhold: soon":        `line 2: hold: invalid value "soon"`,
-		"hold: 1s\nhold: 2s":  "already defined",
+		"max-client: 5":           `line 1: unknown setting "max-client"`,
+		"{}\n---\nhold: 1s":       "single YAML document",
+		"max-clients=5":           `line 1: expected keys and values`,
+		"hold: 1s\n\tjoin: a":     "line 2: invalid YAML: found a tab character that violates indentation; indent with spaces",
+		"semaphores:\n- match: *": "line 2: invalid YAML: did not find expected alphabetic or numeric character; put the pattern in quotes",
+		"help: true":              "unknown setting",
+		"config: other.yaml":      "unknown setting",
+		"max-clients: [1, 2]":     "expected a single value",
+		"listen:":                 "expected a single value",
+		"join: [[a]]":             "expected a single value",
+		"\nhold: soon":            `line 2: hold: invalid value "soon"`,
+		"hold: 1s\nhold: 2s":      "already defined",
 	} {
 		wantError(t, want, "--config "+writeFile(t, text))
 	}

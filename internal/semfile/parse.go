@@ -21,22 +21,16 @@ const Section = "semaphores"
 
 // Parse reads a file whose entries have a name and a capacity. It returns them in the order of the file. The names differ.
 func Parse(r io.Reader) ([]Entry, error) {
-	text, err := io.ReadAll(r)
+	root, err := Decode(r)
 	if err != nil {
 		return nil, err
 	}
-	documents, err := decode(text)
-	switch {
-	case err != nil:
-		return nil, locate(text, err)
-	case len(documents) == 0:
+	if root == nil {
 		// This is what a failed export leaves behind, so it must not pass for an empty list.
 		return nil, errors.New("the file is empty")
-	case len(documents) > 1:
-		return nil, errorAt(documents[1].Line, "expected a single YAML document")
 	}
 
-	top, err := readMapping(documents[0].Content[0], []string{Section})
+	top, err := readMapping(root, []string{Section})
 	if err != nil {
 		return nil, err
 	}
@@ -46,10 +40,26 @@ func Parse(r io.Reader) ([]Entry, error) {
 	return parseEntries(top.values[Section], parseSemaphore)
 }
 
-// decode returns the YAML documents in text.
-func decode(text []byte) ([]*yaml.Node, error) {
+// Decode returns the root of the only YAML document in r, or nil if there is none. A syntax error names its line.
+func Decode(r io.Reader) (*yaml.Node, error) {
+	// Stop reading at the first error, because the wrong file may be huge or endless.
+	var consumed bytes.Buffer
+	documents, err := decodeAll(io.TeeReader(r, &consumed))
+	switch {
+	case err != nil:
+		return nil, locate(consumed.Bytes(), err)
+	case len(documents) == 0:
+		return nil, nil
+	case len(documents) > 1:
+		return nil, errorAt(documents[1].Line, "expected a single YAML document")
+	}
+	return documents[0].Content[0], nil
+}
+
+// decodeAll returns the YAML documents in r.
+func decodeAll(r io.Reader) ([]*yaml.Node, error) {
 	var documents []*yaml.Node
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder := yaml.NewDecoder(r)
 	for {
 		document := new(yaml.Node)
 		err := decoder.Decode(document)
@@ -66,15 +76,37 @@ func decode(text []byte) ([]*yaml.Node, error) {
 // libraryPrefix matches the start of the YAML library's errors.
 var libraryPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
 
-// locate returns an error of decode with its line. The library names no line for some errors, and for others an earlier
+// locate returns an error of decodeAll with its line. The library names no line for some errors, and for others an earlier
 // one. So locate searches for the fewest lines that give the same error.
 func locate(text []byte, syntaxErr error) error {
 	lines := slices.Collect(bytes.Lines(text))
 	culprit := sort.Search(len(lines), func(last int) bool {
-		_, err := decode(bytes.Join(lines[:last+1], nil))
+		_, err := decodeAll(bytes.NewReader(bytes.Join(lines[:last+1], nil)))
 		return err != nil && err.Error() == syntaxErr.Error()
 	})
-	return errorAt(culprit+1, "invalid YAML: %s", libraryPrefix.ReplaceAllString(syntaxErr.Error(), ""))
+
+	problem := libraryPrefix.ReplaceAllString(syntaxErr.Error(), "")
+	if culprit == len(lines) {
+		return errors.New(problem) // no line is at fault, as when a read has failed
+	}
+	return errorAt(culprit+1, "invalid YAML: %s%s", problem, syntaxHint(lines[culprit]))
+}
+
+var (
+	tabIndentation = regexp.MustCompile(`^ *\t`)
+	unquotedGlob   = regexp.MustCompile(`\bmatch: +[*\[]`) // to YAML, this starts an alias or a list
+)
+
+// syntaxHint names the fix for a common mistake in a line, or returns "". The library describes only the state of its parser.
+func syntaxHint(line []byte) string {
+	switch {
+	case tabIndentation.Match(line):
+		return "; indent with spaces, not tabs"
+	case unquotedGlob.Match(line):
+		return "; put the pattern in quotes"
+	default:
+		return ""
+	}
 }
 
 // ParseTemplates reads the value of Section in the server's configuration. Its entries have a well-formed glob in
@@ -105,6 +137,10 @@ func parseEntries(list *yaml.Node, parse func(*yaml.Node) (Entry, error)) ([]Ent
 }
 
 func parseSemaphore(node *yaml.Node) (Entry, error) {
+	if key := findKey(node, "match"); key != nil {
+		return Entry{}, errorAt(key.Line, `"match" makes a template, which belongs in the server's --config file; here, an entry needs a "name"`)
+	}
+
 	e, err := parseEntry(node, "name")
 	if err != nil {
 		return Entry{}, err
@@ -116,6 +152,10 @@ func parseSemaphore(node *yaml.Node) (Entry, error) {
 }
 
 func parseTemplate(node *yaml.Node) (Entry, error) {
+	if key := findKey(node, "name"); key != nil {
+		return Entry{}, errorAt(key.Line, `a template has a pattern in "match" instead of a "name"; to load a file with names, use semctl apply`)
+	}
+
 	e, err := parseEntry(node, "match")
 	if err != nil {
 		return Entry{}, err
@@ -124,6 +164,19 @@ func parseTemplate(node *yaml.Node) (Entry, error) {
 		return Entry{}, e.Errorf("match", `match: %q has a [ without a ], or ends with a \`, e.Name)
 	}
 	return e, nil
+}
+
+// findKey returns the node of a key, or nil if node is not a mapping that has it.
+func findKey(node *yaml.Node, key string) *yaml.Node {
+	if node.Kind != yaml.MappingNode {
+		return nil
+	}
+	for pair := range slices.Chunk(node.Content, 2) {
+		if pair[0].Value == key {
+			return pair[0]
+		}
+	}
+	return nil
 }
 
 // parseEntry parses an entry that has its name under nameKey.

@@ -84,7 +84,9 @@ func TestParseNamesTheLine(t *testing.T) {
 		{start + "- b", `line 4: expected keys and values, starting with "name:"`},
 		{start + "- capacity: 1", "line 4: name is missing"},
 		{start + "- name: b", "line 4: capacity is missing"},
-		{start + "- match: b*", `line 4: unknown key "match"; expected one of: name, capacity, lease,`},
+		{start + "- match: b*", `line 4: "match" makes a template, which belongs in the server's --config file`},
+		{start + "- nmae: b", `line 4: unknown key "nmae"; expected one of: name, capacity, lease,`},
+		{"semaphores:\n\t- name: a", "line 2: invalid YAML: found character that cannot start any token; indent with spaces"},
 		{start + `- name: ""`, "line 4: name is empty"},
 		{start + "- name: null", "line 4: name: expected a single value"},
 		{start + "- name: !env NAME", `line 4: name: unknown tag "!env"`},
@@ -138,6 +140,14 @@ func TestAliasesAddALimitedNumberOfGroups(t *testing.T) {
 	}
 }
 
+func TestParseStopsReadingAtAnError(t *testing.T) {
+	binary := strings.NewReader(strings.Repeat("\x00", 1<<20))
+	_, err := Parse(binary)
+	if err == nil || binary.Len() == 0 {
+		t.Errorf("got the error %v with %d unread bytes", err, binary.Len())
+	}
+}
+
 func parseTemplates(t *testing.T, list string) ([]Entry, error) {
 	t.Helper()
 	var document yaml.Node
@@ -155,7 +165,7 @@ func TestParseTemplates(t *testing.T) {
 	}
 
 	for list, want := range map[string]string{
-		"- name: a":              `line 1: unknown key "name"; expected one of: match,`,
+		"- name: a":              `line 1: a template has a pattern in "match" instead of a "name"`,
 		"- match: a[b":           `line 1: match: "a[b" has a [ without a ]`,
 		"- match: a\n- match: a": `line 2: "a" is listed twice`,
 	} {
