@@ -446,7 +446,9 @@ paths:
     get:
       operationId: getOverview
       summary: Returns a semaphore with the first page of each listing.
-      description: A listing is absent if the user may not read it. Groups are also absent if there are none.
+      description: >-
+        A listing is absent if the user may not read it. Groups are also absent if there are none.
+        The groups with the most waiters come first. The server looks for them among the oldest 10,000 groups.
       parameters:
         - $ref: "#/components/parameters/name"
         - $ref: "#/components/parameters/count"

@@ -28,6 +28,20 @@ func (r *request) pageOptions() []string {
 	return r.options("cursor", "count") // the command rejects an invalid count
 }
 
+// pageSize returns the number of rows that pageOptions asks for.
+func (r *request) pageSize() int {
+	count, err := strconv.Atoi(r.query.Get("count"))
+	if err != nil {
+		return semaphore.DefaultCount
+	}
+	return min(count, maxRows)
+}
+
+// largestPageAt returns the options that continue a listing with as many rows as a command allows.
+func largestPageAt(cursor uint64) []string {
+	return []string{"cursor", strconv.FormatUint(cursor, 10), "count", strconv.Itoa(semaphore.MaxCount)}
+}
+
 // link is the URL path of a semaphore. Clients need it because a key can contain bytes that are not UTF-8. The JSON
 // string "name" loses such bytes, but the escaped path preserves them.
 type link struct {
@@ -177,16 +191,12 @@ func search[Row any](r *request, read func(options []string) ([]Row, uint64, err
 		return rows, next, err
 	}
 
-	count := semaphore.DefaultCount
-	if requested, err := strconv.Atoi(r.query.Get("count")); err == nil {
-		count = min(requested, maxRows)
-	}
+	count := r.pageSize()
 	for range searchPages {
 		if next == 0 || len(rows) >= count {
 			break
 		}
-		options := []string{"cursor", strconv.FormatUint(next, 10), "count", strconv.Itoa(semaphore.MaxCount)}
-		more, after, err := read(append(options, r.options("match")...))
+		more, after, err := read(append(largestPageAt(next), r.options("match")...))
 		if err != nil {
 			return nil, 0, err
 		}
@@ -259,10 +269,48 @@ func getOverview(r *request) response {
 		case *semaphore.WaiterPage:
 			result.Waiters = convertAll(found.Rows, wire.NewWaiter)
 		case *semaphore.GroupPage:
-			result.Groups = convertAll(found.Rows, wire.NewGroup)
+			rows, err := groupsWithMostWaiters(r, found, info.Waiters)
+			if err != nil {
+				return errorResponse(err)
+			}
+			result.Groups = convertAll(rows, wire.NewGroup)
 		}
 	}
 	return okResponse(result)
+}
+
+// groupsWithMostWaiters returns one page of groups, given the first page of SEM.GROUPS and the length of the queue.
+//
+// SEM.GROUPS lists the oldest groups first. With thousands of tenants, the one that waits at its limit is rarely among
+// them. So this reads on until it has found the group of every waiter, or has read searchPages more pages.
+func groupsWithMostWaiters(r *request, first *semaphore.GroupPage, waiters int64) ([]semaphore.GroupRow, error) {
+	rows := slices.Clone(first.Rows)
+	missing := waiters
+	for _, row := range rows {
+		missing -= row.Waiters
+	}
+
+	next := first.Next
+	for range searchPages {
+		if next == 0 || missing <= 0 {
+			break
+		}
+		reply := r.do("SEM.GROUPS", largestPageAt(next)...)
+		if reply.Err != nil {
+			return nil, reply.Err
+		}
+		more := reply.Value.(*semaphore.GroupPage)
+		for _, row := range more.Rows {
+			if row.Waiters > 0 {
+				rows = append(rows, row)
+				missing -= row.Waiters
+			}
+		}
+		next = more.Next
+	}
+
+	slices.SortStableFunc(rows, func(a, b semaphore.GroupRow) int { return cmp.Compare(b.Waiters, a.Waiters) })
+	return rows[:min(len(rows), r.pageSize())], nil
 }
 
 func (s *Server) getHistory(r *request) response {

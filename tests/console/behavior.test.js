@@ -320,6 +320,26 @@ browserTest("a large request and a quarantine are explained", async (t, open) =>
   await shows(why, []);
 });
 
+browserTest("the group that waits is found among more groups than the page lists", async (t, open) => {
+  const server = await startServer(t, { auth: true });
+  await server.create("db", 1000, { group_limit: 1 });
+  for (let i = 0; i < 220; i += 20)
+    await Promise.all(
+      Array.from({ length: 20 }, (_, j) => server.acquire("db", `job-${i + j}`, { group: `tenant-${i + j}` })),
+    );
+  await server.acquire("db", "first", { group: "newest" });
+  await server.enqueue("db", "second", { group: "newest" });
+
+  const page = await open(server, "/semaphores/db");
+  await signIn(page, "viewer");
+  await says(section(page, "Why requests wait"), /^1 waitingGroup “newest” is at its limit/);
+
+  // Without the groups, only the semaphore's reason is known.
+  await button(page, "Sign out").click();
+  await signIn(page, "nogroups");
+  await says(section(page, "Why requests wait"), /^1 waitingGroup at its limit.*not listed here/);
+});
+
 browserTest("a search finds holders beyond the first page, and waiters", async (t, open) => {
   const server = await startServer(t);
   await server.create("db", 221);

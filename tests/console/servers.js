@@ -20,6 +20,7 @@ const FLAGS = ["--log-level", "error", "--history-interval", "1s"];
 export const PASSWORD = "sésame:芝麻";
 const USERS = `user admin on >${PASSWORD} ~* +@all
 user viewer on >${PASSWORD} ~* +@connection +@read
+user nogroups on >${PASSWORD} ~* +@connection +@read -sem.groups
 user team on >${PASSWORD} %R~* ~team-* +@all -@dangerous
 `;
 

@@ -1,7 +1,7 @@
 import { render } from "preact";
-import { useRef, useState } from "preact/hooks";
+import { useErrorBoundary, useRef, useState } from "preact/hooks";
 import * as api from "./api.js";
-import { PollStatus } from "./components/basics.jsx";
+import { Banner, PollStatus } from "./components/basics.jsx";
 import { useEvent, usePoll } from "./hooks.js";
 import { language, t } from "./i18n.js";
 import { HealthBadge, HealthBanner, useHealth } from "./views/health.jsx";
@@ -65,6 +65,10 @@ function Connect({ onSession }) {
 }
 
 function View({ route, session }) {
+  // Without this, a bug in a view would leave a blank page, or old data that looks current.
+  const [error] = useErrorBoundary((error) => reportError(error));
+  if (error) return <Banner>{t.crashed(error.message)}</Banner>;
+
   if (route === "#/nodes") return <Nodes />;
   if (/^#\/semaphores\/[^/\\?#]+$/.test(route)) return <Semaphore path={route.replace("#", "/v1")} session={session} />;
   return <Semaphores session={session} />;

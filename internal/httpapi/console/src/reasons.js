@@ -90,7 +90,7 @@ function explain(reason, listings, group) {
       remedies: [{ resume: true, group }],
     };
   }
-  if (owner[reason] > 0) {
+  if ((reason === "rate" || reason === "budget") && owner[reason] > 0) {
     const inDebt = reason === "budget" && owner.budget_available < 0;
     return {
       title: t.cause[reason](name, bucketText(owner, reason)),
@@ -99,6 +99,8 @@ function explain(reason, listings, group) {
       remedies: [{ edit: reason, group }],
     };
   }
+
+  // The reason is that of a group which the overview does not list, or which the user may not see.
   return { title: t.waitStatus[reason] ?? reason, facts: [], advice: t.advice.unlistedGroup, remedies: [] };
 }
 
@@ -147,7 +149,7 @@ function explainCapacity({ semaphore, holders, waiters, groups }) {
 
   // Permits are free, but a request that needs more of them is next.
   if (available > 0) {
-    const head = blockingHead(waiters, groups, available);
+    const head = blockingHead(semaphore, waiters, groups);
     cause.title = head ? t.cause.largeRequest(clientName(head), head.permits, available) : t.cause.tooFew(available);
     cause.facts.unshift(t.cause.noOvertaking);
     cause.advice = t.advice.largeRequest;
@@ -163,11 +165,13 @@ function explainCapacity({ semaphore, holders, waiters, groups }) {
 }
 
 /** Returns a waiter that is first in its group, is not held back by that group, and needs more than is available. */
-function blockingHead(waiters, groups, available) {
-  const passed = new Set(groups.filter((group) => group.wait_reason !== "capacity").map((group) => group.group));
-  for (const waiter of waiters) {
-    if (!passed.has(waiter.group) && waiter.permits > available) return waiter;
-    passed.add(waiter.group);
+function blockingHead({ available, groups: groupCount }, waiters, groups) {
+  if (groupCount <= 1) return waiters[0]?.permits > available ? waiters[0] : undefined;
+
+  // A group that is not listed may wait for a limit of its own, so its waiters are not blamed.
+  for (const { group, wait_reason } of groups) {
+    const head = waiters.find((waiter) => waiter.group === group);
+    if (wait_reason === "capacity" && head?.permits > available) return head;
   }
 }
 

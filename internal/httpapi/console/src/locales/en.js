@@ -15,6 +15,7 @@ export default {
   nodes: "Nodes",
   loading: "Loading…",
   stale: (time) => `Out of date: this data is from ${time}.`,
+  crashed: (message) => `The console cannot show this page because of a bug (${message}). Reload it, or use semctl.`,
   noData: "No data.",
   retrying: "Retrying…",
   unreachable: "The server is not responding.",

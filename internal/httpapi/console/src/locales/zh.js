@@ -11,6 +11,7 @@ export default {
   nodes: "节点",
   loading: "加载中…",
   stale: (time) => `数据已过时：最后更新于 ${time}。`,
+  crashed: (message) => `控制台出错，无法显示此页面（${message}）。请刷新页面，或使用 semctl。`,
   noData: "暂无数据。",
   retrying: "正在重试…",
   unreachable: "服务器无响应。",

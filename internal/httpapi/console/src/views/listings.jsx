@@ -185,7 +185,12 @@ export function Groups({ semaphore, groups, may, button }) {
   const columns = [
     { ...GROUP, kind: "name medium" },
     { label: t.usageOfLimit, kind: "bar", cell: usage },
-    { label: t.waiters, kind: "number short", cell: (row) => formatNumber(row.waiters) },
+    {
+      label: t.waiters,
+      kind: "number short",
+      cell: (row) => formatNumber(row.waiters),
+      compare: largest((row) => row.waiters),
+    },
     { label: t.waitReason, kind: "wide text", cell: reason },
     { label: t.settings, kind: "wide long text", cell: limits },
     (may("sem.group") || may("sem.pause")) && { label: t.actions, kind: "action medium", cell: buttons },
