@@ -214,6 +214,15 @@ browserTest("hostile names are only text", async (t, open) => {
   await page.getByText("No permits are held").waitFor();
 });
 
+browserTest("a name cannot reverse a sentence or hide its link", async (t, open) => {
+  const server = await startServer(t);
+  await server.acquire(" ", "first", { capacity: 1, label: "עברית\u202e" });
+  await server.enqueue(" ", "second");
+  const page = await open(server);
+  await page.getByRole("link", { name: "\\u0020" }).click();
+  await says(section(page, "Why requests wait"), /The oldest holder, “\u2068עברית\\u202e\u2069”, has held/);
+});
+
 browserTest("1,100 semaphores can be paged, sorted and filtered", async (t, open) => {
   const server = await startServer(t);
   for (let i = 0; i < 1100; i += 20)

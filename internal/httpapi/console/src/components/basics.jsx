@@ -1,15 +1,16 @@
 import { useContext, useEffect, useState } from "preact/hooks";
 import { StaleSince } from "../hooks.js";
 import { formatDuration, formatNumber, formatTime, t } from "../i18n.js";
+import { visible } from "../names.js";
 
 /** The heading of a view. It also sets the title of the tab. */
 export function Heading({ title, children }) {
   useEffect(() => {
-    document.title = `${title} · semserver`;
+    document.title = `${visible(title)} · semserver`;
   }, [title]);
   return (
     <div class="heading row">
-      <h1>{title}</h1>
+      <h1>{visible(title)}</h1>
       {children}
     </div>
   );
@@ -60,7 +61,8 @@ export function Stat({ label, tone, children }) {
 
 /** Text that a client chose. It may be too long for its cell, or change the writing direction. */
 export function Name({ text }) {
-  return <bdi title={text}>{text}</bdi>;
+  const shown = visible(text);
+  return <bdi title={shown}>{shown}</bdi>;
 }
 
 /** A bar that is full at capacity. limit is the text for the capacity. */

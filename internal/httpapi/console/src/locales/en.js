@@ -1,9 +1,11 @@
+import { quote } from "../names.js";
+
 // A message that is a function gets counts as numbers, and times as formatted text.
 const number = new Intl.NumberFormat("en").format;
 const list = (items) => new Intl.ListFormat("en").format(items);
 const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 const permitsAre = (n) => `${count(n, "permit")} ${n === 1 ? "is" : "are"}`;
-const owner = (group) => (group ? `Group “${group}”` : "The semaphore");
+const owner = (group) => (group ? `Group ${quote(group)}` : "The semaphore");
 const held = (inUse, capacity) => `No permit is free (${number(inUse)} of ${number(capacity)} held)`;
 
 export default {
@@ -89,23 +91,24 @@ export default {
   waiting: "waiting",
   cause: {
     full: (inUse, capacity) => `${held(inUse, capacity)}.`,
-    stuck: (inUse, capacity, name) => `${held(inUse, capacity)}, and “${name}” may be stuck.`,
+    stuck: (inUse, capacity, name) => `${held(inUse, capacity)}, and ${quote(name)} may be stuck.`,
     noCapacity: "The capacity is 0, so no permit is granted.",
     excess: (n) => `The capacity was lowered, so ${count(n, "permit")} must be released before the next grant.`,
     quarantined: (n, time) => `${permitsAre(n)} in quarantine, which lasts ${time} after a lease expires.`,
     missing: (n) => `${permitsAre(n)} missing from Redis.`,
     largeRequest: (name, permits, free) =>
-      `“${name}” is next and needs ${count(permits, "permit")}, but only ${permitsAre(free)} free.`,
+      `${quote(name)} is next and needs ${count(permits, "permit")}, but only ${permitsAre(free)} free.`,
     tooFew: (free) => `${permitsAre(free)} free, but the next request does not fit yet.`,
     noOvertaking: "Smaller requests do not overtake it.",
-    oldest: (name, permits, time) => `The oldest holder, “${name}”, has held ${count(permits, "permit")} for ${time}.`,
+    oldest: (name, permits, time) =>
+      `The oldest holder, ${quote(name)}, has held ${count(permits, "permit")} for ${time}.`,
     averageHold: (time) => `The average here is ${time}.`,
     neverExpires: "Its lease never expires.",
     expires: (time) => `Its lease expires in ${time}, unless it is renewed.`,
     groupLimit: (group, inUse, limit) =>
-      `Group “${group}” is at its limit: it holds ${number(inUse)} of ${count(limit, "permit")}.`,
-    groupStopped: (group) => `Group “${group}” has a limit of 0, so it gets no permits.`,
-    headNeeds: (name, permits) => `Its next request, “${name}”, needs ${count(permits, "permit")}.`,
+      `Group ${quote(group)} is at its limit: it holds ${number(inUse)} of ${count(limit, "permit")}.`,
+    groupStopped: (group) => `Group ${quote(group)} has a limit of 0, so it gets no permits.`,
+    headNeeds: (name, permits) => `Its next request, ${quote(name)}, needs ${count(permits, "permit")}.`,
     freeForOthers: (n) => `${permitsAre(n)} free, but only for other groups.`,
     alsoFull: "The semaphore has no free permit either.",
     paused: (group) => `${owner(group)} is paused.`,
@@ -235,9 +238,9 @@ export default {
     restored: "Backup restored",
   },
   event: {
-    grant: (name, permits, time) => `“${name}” held ${count(permits, "permit")} for ${time}`,
+    grant: (name, permits, time) => `${quote(name)} held ${count(permits, "permit")} for ${time}`,
     count: (n) => `${count(n, "lease")}, found by other servers`,
-    group: (group) => `Group “${group}”`,
+    group: (group) => `Group ${quote(group)}`,
     pausedFor: (time) => `For ${time}`,
     by: (user) => `by ${user}`,
   },
@@ -301,33 +304,33 @@ export default {
   optionalSettings: "Optional settings",
   edit: "Edit",
   editSettings: "Edit settings",
-  editTitle: (name) => `Settings of “${name}”`,
+  editTitle: (name) => `Settings of ${quote(name)}`,
   editHint: "An empty field switches its setting off. Holders keep their permits, even if you lower the capacity.",
   addGroup: "Add group",
   addGroupHint: "Give a group settings of its own. If it has some already, an empty field leaves them as they are.",
-  editGroupTitle: (group) => `Settings of group “${group}”`,
+  editGroupTitle: (group) => `Settings of group ${quote(group)}`,
   editGroupHint: "An empty field restores the default. Holders keep their permits, even if you lower the limit.",
   release: "Release",
-  releaseTitle: (name) => `Release the permits of “${name}”?`,
+  releaseTitle: (name) => `Release the permits of ${quote(name)}?`,
   releaseHint: "The holder may keep working until it next renews its lease. Its permits become available immediately.",
   notHeld: "This holder has no permits to release.",
   cancelWait: "Cancel the wait",
   keepWaiting: "Keep it",
-  cancelTitle: (name) => `Cancel the wait of “${name}”?`,
+  cancelTitle: (name) => `Cancel the wait of ${quote(name)}?`,
   cancelHint: "Its request ends without a permit. The client may send a new one.",
   notWaiting: "This request no longer waits. It may have received its permits.",
   pause: "Pause",
-  pauseTitle: (name) => `Pause “${name}”`,
-  pauseGroupTitle: (group) => `Pause group “${group}”`,
+  pauseTitle: (name) => `Pause ${quote(name)}`,
+  pauseGroupTitle: (group) => `Pause group ${quote(group)}`,
   pauseHint: "No permits are granted during the pause. Holders keep their permits, and waiters stay in the queue.",
   duration: "Duration",
   durationHint: "Such as 30s, 5m or 1h",
   resume: "Resume",
-  resumeTitle: (name) => `Resume “${name}”?`,
-  resumeGroupTitle: (group) => `Resume group “${group}”?`,
+  resumeTitle: (name) => `Resume ${quote(name)}?`,
+  resumeGroupTitle: (group) => `Resume group ${quote(group)}?`,
   resumeHint: "The pause ends now, and waiters receive the available permits.",
   delete: "Delete",
-  deleteTitle: (name) => `Delete “${name}”?`,
+  deleteTitle: (name) => `Delete ${quote(name)}?`,
   deleteHint: "Its settings are removed, and its waiters get an error. This cannot be undone.",
   stillHeld: "Permits of this semaphore are still held. Release or revoke them to delete it.",
   force: "Also revoke permits that are held",

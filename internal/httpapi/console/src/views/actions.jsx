@@ -2,6 +2,7 @@
 import * as api from "../api.js";
 import { Field } from "../components/Dialog.jsx";
 import { t } from "../i18n.js";
+import { visible } from "../names.js";
 import { clientName, groupName } from "../reasons.js";
 import {
   changes,
@@ -186,7 +187,7 @@ export const cancel = ({ path }, waiter) => ({
 function HolderID({ holder }) {
   return (
     <p>
-      <span class="muted">{t.holderID}</span> <code>{holder}</code>
+      <span class="muted">{t.holderID}</span> <code>{visible(holder)}</code>
     </p>
   );
 }

@@ -6,6 +6,7 @@ import { Chart } from "../components/Chart.jsx";
 import { Table } from "../components/Table.jsx";
 import { usePoll } from "../hooks.js";
 import { formatDuration, formatMeasured, formatNumber, formatTime, language, t } from "../i18n.js";
+import { quote } from "../names.js";
 import { clientName, groupName } from "../reasons.js";
 import { durationText } from "../settings.js";
 
@@ -119,7 +120,8 @@ export function eventText(event) {
   const { holder, group, count, permits, held_ms, paused_ms, changes = [], user } = event;
   const parts = [
     // Of a forced release in Redis mode, only the holder is known.
-    holder && (permits ? t.event.grant(clientName(event), permits, formatDuration(held_ms ?? 0)) : clientName(event)),
+    holder &&
+      (permits ? t.event.grant(clientName(event), permits, formatDuration(held_ms ?? 0)) : quote(clientName(event))),
     count > 0 && t.event.count(count),
     (group || (group === "" && holder === undefined)) && t.event.group(groupName(event)),
     paused_ms > 0 && t.event.pausedFor(formatDuration(paused_ms)),
