@@ -8,9 +8,6 @@ import (
 	"time"
 )
 
-// lingerTimeout is how long a caller may go on sending its body after the response.
-const lingerTimeout = 5 * time.Second
-
 var errBodyAbandoned = errors.New("the request has ended before its body")
 
 // bodyState says how far a callerBody has been read. It leaves bodyReading once, and then never changes.
@@ -81,32 +78,20 @@ func (b *callerBody) currentState() bodyState {
 	return b.state
 }
 
-// abandon fails all further reads. A read that is under way fails after the grace period.
-func (b *callerBody) abandon(grace time.Duration) {
+// abandon fails the current read and all further ones, unless the body is complete.
+func (b *callerBody) abandon() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.state == bodyReading {
 		b.state = bodyAbandoned
-		_ = b.controller.SetReadDeadline(time.Now().Add(grace))
+		_ = b.controller.SetReadDeadline(time.Now())
 	}
-}
-
-// linger sends the response, and then discards the rest of the body for up to lingerTimeout. Many clients read the response
-// only after they have sent the whole body. If the connection is closed before that, they report a broken pipe instead of
-// the status.
-func (b *callerBody) linger() {
-	if b.currentState() != bodyReading {
-		return
-	}
-	_ = b.controller.Flush()
-	b.abandon(lingerTimeout)
-	_, _ = io.Copy(io.Discard, b.source) // the connection is closed in any case
 }
 
 // finish gives up on the rest of the body. Otherwise net/http would wait for it, without a timeout, before it closes the
 // connection.
 func (b *callerBody) finish() {
-	b.abandon(0)
+	b.abandon()
 	if b.currentState() == bodyComplete {
 		return
 	}

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -10,6 +11,9 @@ import (
 
 	"github.com/semserver/semserver/internal/loglimit"
 )
+
+// lingerTimeout is how long a caller may go on sending its body after the response.
+const lingerTimeout = 5 * time.Second
 
 // callerListener accepts callerConns, up to a limit.
 //
@@ -51,6 +55,9 @@ type callerConn struct {
 	net.Conn
 	listener *callerListener
 	closed   sync.Once
+
+	// lingerOnClose is set if the last response was complete before the body of its request.
+	lingerOnClose atomic.Bool
 }
 
 // callerConnKey is the context key of a request's *callerConn.
@@ -72,8 +79,33 @@ func (c *callerConn) Write(p []byte) (int, error) {
 }
 
 func (c *callerConn) Close() error {
-	defer c.closed.Do(func() { c.listener.conns.Add(-1) })
-	return c.Conn.Close()
+	c.closed.Do(func() {
+		if c.lingerOnClose.Load() {
+			go c.lingerAndClose() // http.Server.Close calls this method, and must not wait
+			return
+		}
+		c.closeNow()
+	})
+	return nil
+}
+
+// lingerAndClose discards what the caller is still sending, like nginx's lingering close. Many clients read the response
+// only after they have sent the whole body. If the connection is closed before that, they report a broken pipe instead of
+// the status.
+func (c *callerConn) lingerAndClose() {
+	defer c.closeNow()
+
+	// These calls fail only if the caller is gone, or at the deadline.
+	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+		_ = tcp.CloseWrite()
+	}
+	_ = c.SetReadDeadline(time.Now().Add(lingerTimeout))
+	_, _ = io.Copy(io.Discard, c.Conn)
+}
+
+func (c *callerConn) closeNow() {
+	_ = c.Conn.Close() // there is nobody to tell
+	c.listener.conns.Add(-1)
 }
 
 // setResetOnClose sets whether the caller gets an error instead of an end of file when the connection is closed. That

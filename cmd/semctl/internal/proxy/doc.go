@@ -6,8 +6,8 @@
 //	proxy.go     the path of a request: exempt, or wait and then forward
 //	headers.go   group, priority and cost from the caller's headers; tokens and slots for the upstream
 //	upstream.go  forwarding, and the errors of the upstream
-//	conn.go      the callers' connections: their number, and a timeout for a caller that stops reading
-//	body.go      the callers' bodies: a timeout for a caller that stops sending, and the rest after an early response
+//	conn.go      the callers' connections: their number, how they end, and a timeout for a caller that stops reading
+//	body.go      the callers' bodies: a timeout for a caller that stops sending
 //	serve.go     listening and draining
 //	monitor.go   probes and metrics
 //

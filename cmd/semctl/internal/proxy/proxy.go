@@ -118,13 +118,12 @@ func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		p.waitAndForward(w, r)
 	}
 
-	// The response is complete, and the permits are released.
+	// From here on, the response is known to be complete.
 	if !hasChunks {
 		callerConnOf(r).setResetOnClose(false)
 	}
-	// Without a length, the caller sees the end of the response only when this function returns.
-	if ex.body != nil && w.Header().Get("Content-Length") != "" {
-		ex.body.linger()
+	if ex.body != nil && ex.body.currentState() != bodyComplete {
+		callerConnOf(r).lingerOnClose.Store(true)
 	}
 }
 

@@ -340,15 +340,26 @@ func TestHTTP10CallerCanTellWhetherAStreamIsComplete(t *testing.T) {
 }
 
 func TestEarlyResponseReachesACallerThatIsStillSending(t *testing.T) {
-	f := start(t, describe, func(c *Config) { c.Upstream.Host = "127.0.0.1:1" })
-	const size = 16 << 20
-	c := f.send("POST /", fmt.Sprint("Content-Length: ", size))
-	f.await("releases", 1)
+	sendLate := func(f *fixture) *conn {
+		const size = 16 << 20
+		c := f.send("POST /", fmt.Sprint("Content-Length: ", size))
+		f.await("releases", 1)
+		_, err := c.Write(make([]byte, size))
+		check(f.T, err)
+		return c
+	}
 
-	_, err := c.Write(make([]byte, size))
-
-	check(t, err)
-	c.want(http.StatusBadGateway, `"code":"UPSTREAM"`)
+	t.Run("from the proxy", func(t *testing.T) {
+		f := start(t, describe, func(c *Config) { c.Upstream.Host = "127.0.0.1:1" })
+		sendLate(f).want(http.StatusBadGateway, `"code":"UPSTREAM"`)
+	})
+	t.Run("from the upstream, in chunks", func(t *testing.T) {
+		f := start(t, func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "too large", http.StatusRequestEntityTooLarge)
+			w.(http.Flusher).Flush()
+		})
+		sendLate(f).want(http.StatusRequestEntityTooLarge, "too large")
+	})
 }
 
 func TestOnlyAWebSocketMayUpgrade(t *testing.T) {

@@ -29,6 +29,10 @@ const (
 	// would need a new one.
 	maxIdleUpstreamConns = 1024
 
+	// upstreamPingInterval is the silence after which an HTTP/2 connection is checked. All requests share that connection.
+	// If its peer vanished, they would hang with their permits until TCP gives up, which takes about 15 minutes.
+	upstreamPingInterval = 30 * time.Second
+
 	copyBufferBytes = 32 << 10
 )
 
@@ -37,6 +41,7 @@ func (p *Proxy) newReverseProxy() *httputil.ReverseProxy {
 	transport.TLSClientConfig = &tls.Config{RootCAs: p.config.UpstreamCA, MinVersion: tls.VersionTLS12}
 	transport.DisableCompression = true // an upstream that compresses a stream often buffers it
 	transport.IdleConnTimeout = upstreamIdleTimeout
+	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: upstreamPingInterval}
 	transport.MaxIdleConns = maxIdleUpstreamConns
 	transport.MaxIdleConnsPerHost = maxIdleUpstreamConns
 
@@ -73,7 +78,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	r.Body = body
 
 	// A canceled request ends only when the transport's read of the body does. Until then, it would keep its other permits.
-	stop := context.AfterFunc(r.Context(), func() { body.abandon(0) })
+	stop := context.AfterFunc(r.Context(), body.abandon)
 	defer stop()
 	p.upstream.ServeHTTP(w, r)
 }
