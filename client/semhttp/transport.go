@@ -125,7 +125,7 @@ func (b *heldBody) Read(p []byte) (int, error) {
 	if err == nil {
 		return n, nil
 	}
-	if err != io.EOF {
+	if err != io.EOF { //nolint:errorlint // only a bare EOF ends a stream
 		err = b.hold.lossOr(err)
 	}
 	if !b.untilClose {

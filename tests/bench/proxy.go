@@ -151,6 +151,8 @@ func servePlainProxy(value string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Println("listening")
+	if _, err := fmt.Fprintln(os.Stdout, "listening"); err != nil {
+		return err
+	}
 	return http.Serve(listener, httputil.NewSingleHostReverseProxy(target))
 }

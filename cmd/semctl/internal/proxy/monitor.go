@@ -15,10 +15,12 @@ import (
 // readyTimeout is how long /readyz waits for a connection to semserver. It is below the default timeout of a Kubernetes probe.
 const readyTimeout = 800 * time.Millisecond
 
-// results are the values of the label "result". Apart from the first three, they are the codes of the rejections.
-var results = []string{
-	"granted", "failed_open", "exempt",
-	"nopermit", "queuefull", "err", "toomany", "unavailable", "oom", "notheld", "canceled", "shutdown", "internal",
+// results returns the values of the label "result". Apart from the first three, they are the codes of the rejections.
+func results() []string {
+	return []string{
+		"granted", "failed_open", "exempt",
+		"nopermit", "queuefull", "err", "toomany", "unavailable", "oom", "notheld", "canceled", "shutdown", "internal",
+	}
 }
 
 // metrics describe this replica. Those of the semaphores come from semserver.
@@ -78,7 +80,7 @@ func newMetrics() *metrics {
 	}
 
 	// Export each result from the start. Otherwise rate() would miss its first increase.
-	for _, result := range results {
+	for _, result := range results() {
 		m.requests.WithLabelValues(result)
 	}
 	return m
