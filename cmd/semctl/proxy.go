@@ -150,6 +150,8 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 	switch {
 	case opts.config.Upstream == nil:
 		return errors.New("--upstream is required")
+	case reachesListener(opts.config.Upstream, opts.listen):
+		return fmt.Errorf("--upstream is the proxy's own address, %s; give the proxy another port with --listen", opts.listen)
 	case opts.upstreamCA != "" && opts.config.Upstream.Scheme != "https":
 		return errors.New("--upstream-ca requires an https:// upstream")
 	case headers.HashGroup && headers.Group == "":
@@ -180,6 +182,19 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 // anyone with read access can list.
 func carriesCredentials(header string) bool {
 	return slices.Contains([]string{"Api-Key", "Authorization", "Cookie", "Proxy-Authorization", "X-Api-Key", "X-Goog-Api-Key"}, header)
+}
+
+// reachesListener reports whether upstream is certain to be the listen address. Many services have the proxy's default
+// port. Each request would then loop until it holds all permits, and wait for itself.
+func reachesListener(upstream *url.URL, listen string) bool {
+	host, port, _ := net.SplitHostPort(listen) // parseListenAddress has checked it
+	if upstream.Port() != port {
+		return false
+	}
+
+	loopback := []string{"localhost", "127.0.0.1"}
+	acceptsLoopback := host == "" || host == "0.0.0.0" || slices.Contains(loopback, host)
+	return upstream.Hostname() == host || acceptsLoopback && slices.Contains(loopback, upstream.Hostname())
 }
 
 func (opts *proxyOptions) failsOpen() bool { return opts.onUnavailable == "forward" }
@@ -291,7 +306,7 @@ func (opts *proxyOptions) openListeners(ctx context.Context, logger *slog.Logger
 	return listener, monitor, nil
 }
 
-// checkServer connects, and reports a wrong address, password or capacity before the first request meets it.
+// checkServer connects, and reports a wrong address, password, semaphore or capacity before the first request meets it.
 func (opts *proxyOptions) checkServer(ctx context.Context, c *client.Client, logger *slog.Logger) {
 	if err := c.Ready(ctx); err != nil {
 		if ctx.Err() == nil {
@@ -301,6 +316,15 @@ func (opts *proxyOptions) checkServer(ctx context.Context, c *client.Client, log
 	}
 
 	for _, l := range opts.limits {
+		if l.Capacity == 0 {
+			// This is no error, because a template or another client may still create the semaphore.
+			if _, err := c.Info(ctx, l.Name); errors.Is(err, client.ErrNoSemaphore) {
+				logger.Warn("the semaphore does not exist; unless the server has a template for it, create it or add --capacity N",
+					"semaphore", l.Name)
+			}
+			continue
+		}
+
 		_, warning := l.CapacityWarning(ctx, c)
 		if warning != "" {
 			logger.Warn(warning, "semaphore", l.Name)
