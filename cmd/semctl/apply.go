@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 	"github.com/semserver/semserver/internal/semfile"
@@ -30,7 +32,7 @@ type applyOptions struct {
 func newApplyCommand(a *app) *cobra.Command {
 	var opts applyOptions
 	cmd := &cobra.Command{
-		Use:   "apply",
+		Use:   "apply -f FILE [flags]",
 		Short: "Make semaphores match a YAML file",
 		Long: `Create or change the semaphores that a file lists, and print the changes. The
 file has the form that semctl export writes. Holders keep their permits.
@@ -41,6 +43,12 @@ the file does not list stay as they are, and token floors only rise.
 The server checks all changes before the first is made.`,
 		Example: `  semctl apply -f semaphores.yaml --dry-run
   semctl export --addr old | semctl apply --addr new -f -`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return fmt.Errorf("unexpected argument %q; name the file with -f", args[0])
+			}
+			return nil
+		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if opts.file == "" {
@@ -69,10 +77,31 @@ func (opts *applyOptions) readFile() (err error) {
 	}
 
 	opts.entries, err = semfile.Parse(in)
-	if err != nil {
-		return opts.inFile(err)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if parsesAs(opts.file, client.VerifyBackup) {
+		return fmt.Errorf("%s is a backup, not a settings file; load it with semctl restore", opts.file)
+	}
+	return opts.inFile(err)
+}
+
+// parsesAs reports whether parse accepts the file at path. It lets apply and restore recognize each other's files.
+func parsesAs[T any](path string, parse func(io.Reader) (T, error)) bool {
+	// A stream cannot be read a second time.
+	stat, err := os.Stat(path)
+	if path == "-" || err != nil || !stat.Mode().IsRegular() {
+		return false
+	}
+
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }() // read-only
+
+	_, err = parse(file)
+	return err == nil
 }
 
 // inFile adds the name of the file to an error.

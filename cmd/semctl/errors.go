@@ -130,6 +130,8 @@ func hint(cmd *cobra.Command, err error) string {
 		return "use another --holder, or take over with --fresh"
 	case errors.Is(err, &client.Error{Code: "NOAUTH"}):
 		return "set --password-file or SEMSERVER_PASSWORD"
+	case errors.Is(err, &client.Error{Code: "WRONGPASS"}):
+		return "check --password-file or SEMSERVER_PASSWORD, and --user"
 	case errors.Is(err, client.ErrOutOfMemory):
 		return "release permits, delete semaphores, or raise the limit"
 	case errors.Is(err, client.ErrConflict) && cmd.Name() == "create":

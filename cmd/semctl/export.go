@@ -62,7 +62,7 @@ func (opts *exportOptions) run(ctx context.Context, server *settings.Server, out
 	}
 
 	if len(entries) == 0 {
-		out.note("no semaphores")
+		out.note(noSemaphores(opts.pattern))
 	}
 	return semfile.Write(out.stdout, entries)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
 type listOptions struct {
@@ -30,7 +31,7 @@ func newListCommand(a *app) *cobra.Command {
 func (opts *listOptions) run(ctx context.Context, c *client.Client, out *printer) error {
 	list := listing[client.Info]{
 		header: row{"NAME", "CAPACITY", "IN USE", "AVAILABLE", "HOLDERS", "WAITERS", "OLDEST WAIT", "PAUSED"},
-		empty:  "no semaphores",
+		empty:  noSemaphores(opts.pattern),
 		sorted: true,
 		row:    semaphoreRow,
 		object: infoObject,
@@ -44,4 +45,12 @@ func semaphoreRow(info client.Info) row {
 		oldest = info.OldestWait
 	}
 	return row{info.Name, info.Capacity, info.InUse, info.Available, info.Holders, info.Waiters, oldest, unlessZero(info.Paused)}
+}
+
+// noSemaphores returns the note for an empty result. It names the pattern, which may have been meant as a file name.
+func noSemaphores(pattern string) string {
+	if pattern == "*" {
+		return "no semaphores"
+	}
+	return "no semaphores match the pattern " + termtext.Quote(pattern)
 }

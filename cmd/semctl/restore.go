@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/semfile"
 )
 
 type restoreOptions struct {
@@ -43,6 +44,8 @@ func (opts *restoreOptions) run(ctx context.Context, c *client.Client, out *prin
 	source := describeFile(opts.path, "standard input")
 	info, err := opts.confirmAndRestore(ctx, c)
 	switch {
+	case errors.Is(err, client.ErrInvalidBackup) && parsesAs(opts.path, semfile.Parse):
+		return exitErrorf(exitRejected, "%s is a settings file, not a backup; load it with semctl apply -f", source)
 	case errors.Is(err, client.ErrInvalidBackup):
 		return exitErrorf(exitRejected, "%s is %w; nothing was changed", source, err)
 	case errors.Is(err, client.ErrInUse):

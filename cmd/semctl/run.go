@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -63,6 +64,9 @@ func newRunCommand(a *app) *cobra.Command {
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.command = args
+			if !cmd.Flags().Changed("sem") && slices.Contains(args, "--sem") {
+				return errors.New("--sem must come before the command, because later flags belong to the command")
+			}
 			limits, err := opts.limits.limits()
 			if err != nil {
 				return err

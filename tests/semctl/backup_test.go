@@ -78,6 +78,17 @@ func TestFailedBackupLeavesTheOldFile(t *testing.T) {
 	}
 }
 
+func TestApplyAndRestoreRecognizeEachOthersFiles(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	file := filepath.Join(t.TempDir(), "saved")
+	s.run(`semctl backup "$0"`, file, 0, "saved")
+	s.run(`semctl apply -f "$0"`, file, 64, "is a backup, not a settings file; load it with semctl restore")
+
+	must(0, os.WriteFile(file, []byte(output(t, s.Addr, "export")), 0o600))
+	s.run(`semctl restore "$0" --yes`, file, 1, "is a settings file, not a backup; load it with semctl apply")
+}
+
 func TestKeepDeletesOnlyOldBackups(t *testing.T) {
 	t.Parallel()
 	s := start(t)
