@@ -349,6 +349,16 @@ browserTest("the group that waits is found among more groups than the page lists
   await says(section(page, "Why requests wait"), /^1 waitingGroup at its limit.*not listed here/);
 });
 
+browserTest("Redis mode does not claim to know the oldest of many holders", async (t, open) => {
+  const server = await startRedisMode(t);
+  await server.create("db", 660);
+  for (let i = 0; i < 220; i += 20)
+    await Promise.all(Array.from({ length: 20 }, (_, j) => server.acquire("db", `job-${i + j}`, { permits: 3 })));
+  await server.enqueue("db", "next");
+  const page = await open(server, "/semaphores/db");
+  await says(section(page, "Why requests wait"), /only the \d+ listed holders, so there may be an older one/);
+});
+
 browserTest("a search finds holders beyond the first page, and waiters", async (t, open) => {
   const server = await startServer(t);
   await server.create("db", 221);

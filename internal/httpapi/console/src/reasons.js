@@ -53,8 +53,10 @@ export function groupReason(semaphore, group) {
  * waiters. A cause is { key, waiters, title, facts, advice, remedies }. facts are sentences, and falsy ones do not
  * apply. A remedy is one of { edit: setting, group }, { resume: true, group }, { release: holder } and { cancel: waiter }.
  */
-export function causes({ semaphore, holders = [], waiters = [], groups = [] }) {
-  const listings = { semaphore, holders, waiters, groups };
+export function causes({ semaphore, holders = [], waiters = [], groups = [] }, mode) {
+  // Cluster mode lists the oldest holders first. Redis mode lists those of a large semaphore in no order.
+  const hasOldest = mode !== "redis" || holders.length >= semaphore.holders;
+  const listings = { semaphore, holders, waiters, groups, hasOldest };
   const found = [];
   const shared = new Map(); // from a reason to the number of waiters that the semaphore holds back for it
   for (const group of groups.filter((group) => group.waiters > 0)) {
@@ -126,7 +128,7 @@ function explainGroupLimit({ semaphore, holders, waiters }, group) {
   };
 }
 
-function explainCapacity({ semaphore, holders, waiters, groups }) {
+function explainCapacity({ semaphore, holders, waiters, groups, hasOldest }) {
   const { capacity, in_use, available, quarantined, quarantine_ms, missing } = semaphore;
   const oldest = oldestOf(holders);
   const stuck = blamesStuck(semaphore, holders, in_use);
@@ -140,6 +142,7 @@ function explainCapacity({ semaphore, holders, waiters, groups }) {
       quarantined > 0 && t.cause.quarantined(quarantined, formatMeasured(Math.max(0, quarantine_ms))),
       missing > 0 && t.cause.missing(missing),
       ...(oldest ? holderFacts(semaphore, oldest) : []),
+      oldest && !hasOldest && t.cause.onlyListed(holders.length),
     ],
     advice: t.advice.capacity,
     remedies: [raise],

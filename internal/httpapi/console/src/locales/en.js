@@ -103,6 +103,7 @@ export default {
     oldest: (name, permits, time) =>
       `The oldest holder, ${quote(name)}, has held ${count(permits, "permit")} for ${time}.`,
     averageHold: (time) => `The average here is ${time}.`,
+    onlyListed: (n) => `This compares only the ${number(n)} listed holders, so there may be an older one.`,
     neverExpires: "Its lease never expires.",
     expires: (time) => `Its lease expires in ${time}, unless it is renewed.`,
     groupLimit: (group, inUse, limit) =>

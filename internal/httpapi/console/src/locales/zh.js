@@ -93,6 +93,7 @@ export default {
     noOvertaking: "较小的请求不会插队。",
     oldest: (name, permits, time) => `持有最久的${quote(name)}已占用 ${number(permits)} 个许可 ${time}。`,
     averageHold: (time) => `这里的平均持有时间为 ${time}。`,
+    onlyListed: (n) => `这里只比较了列出的 ${number(n)} 个持有者，可能还有持有更久的。`,
     neverExpires: "它的租约永不过期。",
     expires: (time) => `如不续租，它的租约将在 ${time}后过期。`,
     groupLimit: (group, inUse, limit) =>

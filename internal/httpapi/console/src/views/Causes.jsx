@@ -12,7 +12,7 @@ const RECENT_MS = 3_600_000;
 /** Answers why requests wait, and offers the changes that would help. It renders nothing if none waits. */
 export function Causes({ overview, history, mode, button }) {
   const { semaphore } = overview;
-  const found = causes(overview);
+  const found = causes(overview, mode);
   if (found.length === 0) return null;
 
   function remedyButton({ edit, resume, release, cancel, group }) {
