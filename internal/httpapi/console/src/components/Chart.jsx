@@ -71,7 +71,7 @@ function options(series, format, whole) {
   const wholeSteps = [...Array(16).keys()].flatMap((exponent) => [1, 2, 5].map((digit) => digit * 10 ** exponent));
   return {
     ms: 1,
-    padding: [10, 12, 0, 0],
+    padding: [10, 26, 0, 0], // the right side has room for half of a time label
     legend: { show: false },
     cursor: { y: false, drag: { x: false }, bind: { dblclick: () => null }, sync: { key: "history" } },
     scales: { y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.15 : 1] } },
