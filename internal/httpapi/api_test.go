@@ -225,6 +225,17 @@ func TestOverviewOmitsListingsThatTheUserCannotRead(t *testing.T) {
 	f.send("GET "+sem+"/overview", "Authorization: Bearer limited:l").want(200, `"waiters":[]`, `!"holders":[`)
 }
 
+func TestOverviewPrefersTheGroupsWithTheMostWaiters(t *testing.T) {
+	f := newFixture(t, "")
+	for _, group := range []string{"oldest", "older", "newest"} {
+		f.send(fmt.Sprintf(`POST %s/groups {"group":%q,"limit":0}`, sem, group)).want(204)
+	}
+	f.send("POST " + sem + `/acquire {"group":"newest","wait_ms":600000}`)
+	f.awaitUsage(0, 1)
+
+	f.send("GET "+sem+"/overview?count=1").want(200, `"groups":[{"group":"newest"`, `!"oldest"`)
+}
+
 func TestUserWithoutPermissionsGetsAnEmptyList(t *testing.T) {
 	f := newFixture(t, users+"user nobody on >n\n")
 	f.send("GET /v1/whoami", "Authorization: Bearer nobody:n").want(200, `"permissions":[`)

@@ -23,6 +23,14 @@ async function startWithHolder(t, options) {
   return server;
 }
 
+/** Gives "db" 220 holders, which is more than the console lists. optionsOf returns the options of the i-th request. */
+async function exceedListing(server, optionsOf = () => ({})) {
+  const acquire = (i) => server.acquire("db", `job-${i}`, optionsOf(i));
+  for (let first = 0; first < 220; first += 20) {
+    await Promise.all(Array.from({ length: 20 }, (_, i) => acquire(first + i)));
+  }
+}
+
 for (const { mode, start, links, groupButtons } of [
   { mode: "cluster", start: startServer, links: ["Semaphores", "Nodes"], groupButtons: ["Add group"] },
   { mode: "Redis", start: startRedisMode, links: ["Semaphores"], groupButtons: [] },
@@ -332,10 +340,7 @@ browserTest("a large request and a quarantine are explained", async (t, open) =>
 browserTest("the group that waits is found among more groups than the page lists", async (t, open) => {
   const server = await startServer(t, { auth: true });
   await server.create("db", 1000, { group_limit: 1 });
-  for (let i = 0; i < 220; i += 20)
-    await Promise.all(
-      Array.from({ length: 20 }, (_, j) => server.acquire("db", `job-${i + j}`, { group: `tenant-${i + j}` })),
-    );
+  await exceedListing(server, (i) => ({ group: `tenant-${i}` }));
   await server.acquire("db", "first", { group: "newest" });
   await server.enqueue("db", "second", { group: "newest" });
 
@@ -352,8 +357,7 @@ browserTest("the group that waits is found among more groups than the page lists
 browserTest("Redis mode does not claim to know the oldest of many holders", async (t, open) => {
   const server = await startRedisMode(t);
   await server.create("db", 660);
-  for (let i = 0; i < 220; i += 20)
-    await Promise.all(Array.from({ length: 20 }, (_, j) => server.acquire("db", `job-${i + j}`, { permits: 3 })));
+  await exceedListing(server, () => ({ permits: 3 }));
   await server.enqueue("db", "next");
   const page = await open(server, "/semaphores/db");
   await says(section(page, "Why requests wait"), /only the \d+ listed holders, so there may be an older one/);
@@ -362,8 +366,7 @@ browserTest("Redis mode does not claim to know the oldest of many holders", asyn
 browserTest("a search finds holders beyond the first page, and waiters", async (t, open) => {
   const server = await startServer(t);
   await server.create("db", 221);
-  for (let i = 0; i < 220; i += 20)
-    await Promise.all(Array.from({ length: 20 }, (_, j) => server.acquire("db", `job-${i + j}`)));
+  await exceedListing(server);
   await server.acquire("db", "last", { label: "Export [eu]*" });
   await server.enqueue("db", "first", { label: "export e" });
   await server.enqueue("db", "second", { label: "EXPORT [EU]* again" });
