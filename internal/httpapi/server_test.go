@@ -133,7 +133,8 @@ func TestUnknownRoutesAreRejected(t *testing.T) {
 		{"POST", "/livez", 405},
 		{"DELETE", "/metrics", 405},
 		{"GET", "/assets/", 404},
-		{"GET", "/debug/pprof/", 404},
+		{"GET", "/debug/vars", 404},
+		{"GET", "/debug/pprof/cmdline", 404},
 	} {
 		if status, _, _ := get(t, s, c.method, c.path); status != c.status {
 			t.Errorf("%s %s: got %d, want %d", c.method, c.path, status, c.status)
