@@ -145,7 +145,6 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 
 func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 	headers := opts.config.Headers
-	hasGroups := headers.Group != "" || opts.request.group != ""
 	given := cmd.Flags().Changed
 	switch {
 	case opts.config.Upstream == nil:
@@ -158,7 +157,7 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 		return errors.New("--group-hash requires --group-header")
 	case !headers.HashGroup && carriesCredentials(headers.Group):
 		return fmt.Errorf("--group-header %s requires --group-hash, or the list of groups would reveal the credentials", headers.Group)
-	case opts.pauseOn429 == "group" && !hasGroups:
+	case opts.pauseOn429 == "group" && !opts.hasGroups():
 		return errors.New("--pause-on-429 group requires --group-header or --group")
 	case opts.pauseOn429 == "off" && given("max-pause"):
 		return errors.New("--max-pause requires --pause-on-429")
@@ -195,6 +194,10 @@ func reachesListener(upstream *url.URL, listen string) bool {
 	loopback := []string{"localhost", "127.0.0.1"}
 	acceptsLoopback := host == "" || host == "0.0.0.0" || slices.Contains(loopback, host)
 	return upstream.Hostname() == host || acceptsLoopback && slices.Contains(loopback, upstream.Hostname())
+}
+
+func (opts *proxyOptions) hasGroups() bool {
+	return opts.config.Headers.Group != "" || opts.request.group != ""
 }
 
 func (opts *proxyOptions) failsOpen() bool { return opts.onUnavailable == "forward" }
@@ -313,6 +316,16 @@ func (opts *proxyOptions) checkServer(ctx context.Context, c *client.Client, log
 			logger.Error("cannot connect to semserver; check --addr and the password", "error", err)
 		}
 		return
+	}
+
+	if opts.hasGroups() {
+		// Redis mode answers every request about groups with ERR. One row is enough to find out.
+		for _, err := range c.Groups(ctx, opts.limits[0].Name) {
+			if errors.Is(err, &client.Error{Code: "ERR"}) {
+				logger.Error("the server has no groups, so requests with a group will fail; remove --group-header and --group", "error", err)
+			}
+			break
+		}
 	}
 
 	for _, l := range opts.limits {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
@@ -140,4 +141,14 @@ func TestBlockedLogKeepsNoPermit(t *testing.T) {
 		return resp.StatusCode == http.StatusBadGateway
 	})
 	await(t, node, "releases", 1)
+}
+
+func TestMistakesOfTheOperatorAreLogged(t *testing.T) {
+	node := testserver.StartRedisMode(t, redisd.Run(t).URL())
+	proxy := startReplica(t, node.Addr, "http://127.0.0.1:1",
+		"--sem", "llm", "--capacity", "1", "--permits", "2", "--group-header", "X-Tenant")
+	testutil.Until(t, "the proxy reports the groups", func() bool { return strings.Contains(proxy.Log(), "has no groups") })
+
+	post(t, proxy.addr, "", "")
+	testutil.Until(t, "the proxy reports the permits", func() bool { return strings.Contains(proxy.Log(), "check --permits") })
 }

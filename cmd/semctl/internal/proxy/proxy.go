@@ -236,6 +236,8 @@ func (p *Proxy) reject(w http.ResponseWriter, r *http.Request, err error) {
 		p.warnings.Log(slog.LevelError, "a semaphore does not exist; create it, or add --capacity N", "", "error", err)
 	case rejection.Status == http.StatusInternalServerError:
 		p.warnings.Log(slog.LevelError, "cannot acquire a permit", "", "error", err)
+	case errors.Is(err, client.ErrTooMany):
+		p.warnings.Warn("rejecting requests that can never be granted; check --permits and the cost", "error", err)
 	case rejection.Code == "UNAVAILABLE", rejection.Code == "OOM":
 		p.warnings.Warn("rejecting requests with 503", "error", err)
 	}
