@@ -156,7 +156,7 @@ func matchingHolders(page *semaphore.HolderPage, match *glob.Glob) *semaphore.Ho
 	}
 	matching := &semaphore.HolderPage{Next: page.Next}
 	for _, r := range page.Rows {
-		if match.Match(r.Holder) || match.Match(r.Label) || match.Match(r.Group) {
+		if rowMatches(match, r.Holder, r.Label, r.Group) {
 			matching.Rows = append(matching.Rows, r)
 		}
 	}
@@ -170,11 +170,16 @@ func matchingWaiters(page *semaphore.WaiterPage, match *glob.Glob) *semaphore.Wa
 	}
 	matching := &semaphore.WaiterPage{Next: page.Next}
 	for _, r := range page.Rows {
-		if match.Match(r.Holder) || match.Match(r.Label) || match.Match(r.Group) {
+		if rowMatches(match, r.Holder, r.Label, r.Group) {
 			matching.Rows = append(matching.Rows, r)
 		}
 	}
 	return matching
+}
+
+// rowMatches defines what MATCH searches in a holder or a waiter.
+func rowMatches(match *glob.Glob, holder, label, group string) bool {
+	return match.Match(holder) || match.Match(label) || match.Match(group)
 }
 
 // visibleKeys returns the keys that match and that the user may read.

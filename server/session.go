@@ -96,7 +96,7 @@ func (s *Session) mayRun(cmd *command, key string) bool {
 	return authorize(s.c.user, cmd, [][]byte{[]byte(key)}) == nil
 }
 
-// Authorize returns nil if a command is valid and the user may run it. It does not run it.
+// Authorize returns nil if a command is valid and the user may run it. It neither runs nor counts the command.
 func (s *Session) Authorize(words ...string) error {
 	if err := s.c.prepare(new(call), toArgs(words)); err != nil {
 		return s.c.server.metrics.countError(err)
