@@ -80,6 +80,26 @@ func TestThousandsWaitOnOneConnection(t *testing.T) {
 	}
 }
 
+func TestFlagsReachTheRequest(t *testing.T) {
+	node := testserver.Start(t)
+	node.Dial().Want("OK", "SEM.CREATE", "llm", 0)
+
+	// The semaphore grants nothing, so the requests stay in the queue and never reach an upstream.
+	flags := []string{"--sem", "llm", "--wait", "10m"}
+	plain := startReplica(t, node.Addr, "http://127.0.0.1:1", flags...)
+	labeled := startReplica(t, node.Addr, "http://127.0.0.1:1", append(flags, "--label", "nightly", "--group", "batch")...)
+	post(t, plain.addr, "", "")
+	post(t, labeled.addr, "", "")
+	await(t, node, "waiters", 2)
+
+	waiters := fmt.Sprint(node.Dial().MustDo("SEM.WAITERS", "llm"))
+	for _, want := range []string{"POST from 127.0.0.1", "nightly batch"} {
+		if !strings.Contains(waiters, want) {
+			t.Errorf("the waiters lack %q: %s", want, waiters)
+		}
+	}
+}
+
 func TestSIGTERMLetsAStreamFinish(t *testing.T) {
 	finish := make(chan struct{})
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
