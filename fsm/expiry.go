@@ -214,7 +214,11 @@ func (q quarantined) before(other quarantined) bool {
 	if q.until != other.until {
 		return q.until < other.until
 	}
-	return q.token < other.token
+	if q.token != other.token {
+		return q.token < other.token
+	}
+	// Only a crafted backup repeats a token. Slots are never shared, so no quarantine can replace another in the tree.
+	return q.slots[0].First < other.slots[0].First
 }
 
 func (s *State) addQuarantined(sem *semState, q quarantined) {

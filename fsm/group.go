@@ -164,6 +164,10 @@ func (s *State) overrideGroup(sem *semState, req *semaphore.SetGroup) {
 	})
 }
 
+// check returns an error unless a SetGroup can have stored o.
 func (o override) check() *semaphore.Error {
+	if !o.weight.Set && o.weight.Value != 0 {
+		return semaphore.OutOfRange("WEIGHT") // CheckRanges ignores such a value, but effectiveWeight does not
+	}
 	return semaphore.SetGroup{Limit: o.limit, Weight: o.weight}.CheckRanges()
 }

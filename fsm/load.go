@@ -21,8 +21,11 @@ import (
 const (
 	// loadTimeout is how long an unfinished load waits for its next chunk.
 	loadTimeout = time.Minute
-	// maxToken keeps tokens exact for clients that read numbers as doubles.
-	maxToken = 1<<53 - 1
+	// maxLoadedToken is far above any token that a cluster reaches. A restore never lowers the token counter, so a higher
+	// one would soon and for good take the tokens beyond 2^53, where clients that read doubles cannot tell them apart.
+	maxLoadedToken = semaphore.MaxMinToken + 1<<51
+	// maxLoadedClock leaves the buckets, which count nanoseconds, room to run on.
+	maxLoadedClock = int64(semaphore.MaxDuration / time.Microsecond)
 )
 
 var (
@@ -30,6 +33,9 @@ var (
 	errPermitsHeld = semaphore.Errorf(semaphore.CodeInUse, "permits are held; add FORCE to restore anyway")
 	errNoLoad      = semaphore.Errorf(semaphore.CodeConflict,
 		"this restore is not in progress: another one has replaced it, or it has failed or timed out")
+
+	// No request could name such an item, and it could outgrow a chunk, which would make every later backup fail.
+	errLongName = errors.New("name or label too long")
 )
 
 // load is a restore in progress.
@@ -102,11 +108,10 @@ func (s *State) startLoad(req *LoadChunk, chunk *backupfile.Chunk) *semaphore.Er
 		return semaphore.Errorf(semaphore.CodeInvalid,
 			"the backup has version %d, but the cluster reads only %d to %d; use the release that wrote it, on all nodes",
 			summary.Version, OldestVersion, s.version)
-	case summary.Clock < 0 || summary.Clock > int64(maxArrivalTime) || summary.LastToken < 0 || summary.LastToken > maxToken:
-		return invalidBackup(errors.New("clock or token out of range"))
-	case summary.Semaphores > int64(s.limits.MaxSemaphores):
-		return semaphore.Errorf(semaphore.CodeInvalid, "the backup has %d semaphores, but --max-semaphores is %d",
-			summary.Semaphores, s.limits.MaxSemaphores)
+	case summary.Clock < 0 || summary.Clock > maxLoadedClock:
+		return invalidBackup(errors.New("clock out of range"))
+	case summary.LastToken < 0 || summary.LastToken > maxLoadedToken:
+		return invalidBackup(errors.New("token out of range"))
 	case s.stats.Holders > 0 && !req.Force:
 		return errPermitsHeld // only saves the upload; finishLoad decides
 	}
@@ -149,6 +154,10 @@ func (s *State) continueLoad(chunk *backupfile.Chunk) *semaphore.Error {
 		}
 	}
 
+	// Count what was loaded, because the summary may be false.
+	if limit := s.limits.MaxSemaphores; loaded.byName.len() > limit {
+		return semaphore.Errorf(semaphore.CodeInvalid, "the backup has more than the %d semaphores of --max-semaphores", limit)
+	}
 	if quota := s.limits.MaxMemory; quota > 0 && loaded.stats.Memory > quota {
 		return semaphore.Errorf(semaphore.CodeOOM, "the backup needs more than the %d bytes of --max-memory", quota)
 	}
@@ -204,6 +213,9 @@ func (t *Stats) takeGauges(from Stats) {
 // loadItem adds an item of a backup. A checksum does not prove that a server wrote the item, so loadItem checks every
 // invariant. After an error, s must be discarded.
 func (s *State) loadItem(item *backupItem) error {
+	if item.hasLongName() {
+		return errLongName
+	}
 	if item.semaphore != nil {
 		if err := s.loadSemaphore(item.semaphore); err != nil {
 			return fmt.Errorf("semaphore %q: %w", item.semaphore.name, err)
@@ -221,6 +233,24 @@ func (s *State) loadItem(item *backupItem) error {
 	}
 	s.schedule(sem)
 	return nil
+}
+
+// hasLongName reports whether a text of the item is longer than any that a server accepts.
+func (item *backupItem) hasLongName() bool {
+	switch {
+	case item.semaphore != nil:
+		return len(item.semaphore.name) > semaphore.MaxName
+	case item.group != nil:
+		return len(item.group.name) > semaphore.MaxName
+	case item.quarantined != nil:
+		return len(item.quarantined.group) > semaphore.MaxName
+	case item.grant != nil:
+		g := item.grant
+		labelSize := len(g.text) - int(g.holderSize) - int(g.groupSize) - int(g.ownerSize)
+		return max(g.holderSize, g.groupSize, g.ownerSize) > semaphore.MaxName || labelSize > semaphore.MaxName
+	default:
+		return false
+	}
 }
 
 // loadSemaphore adds a semaphore without its items.

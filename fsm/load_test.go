@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -276,9 +277,9 @@ func TestRejectedBackupChangesNothing(t *testing.T) {
 		"mixed backups":  {requests: slices.Concat(large[:2], other[2:])},
 		"no ID":          {requests: requestsOf(t, backupOf(t, New()), "", true)},
 		"newer version":  {requests: with(backupfile.Summary{Version: NewestVersion + 1}, "")},
-		"token too high": {requests: with(backupfile.Summary{Version: 1, LastToken: 1 << 53}, "")},
+		"token too high": {requests: with(backupfile.Summary{Version: 1, LastToken: 1<<53 - 1}, "")},
+		"clock too late": {requests: with(backupfile.Summary{Version: 1, Clock: int64(maxArrivalTime)}, "")},
 		"negative clock": {requests: with(backupfile.Summary{Version: 1, Clock: -1}, "")},
-		"too many":       {requests: with(backupfile.Summary{Version: 1, Semaphores: 1 << 30}, "")},
 		"false summary":  {requests: with(backupfile.Summary{Version: 1, Holders: 1}, "")},
 		"malformed item": {requests: with(backupfile.Summary{Version: 1}, "garbage")},
 		"over the quota": {requests: large, maxMemory: 500_000, want: semaphore.CodeOOM},
@@ -302,6 +303,87 @@ func TestRejectedBackupChangesNothing(t *testing.T) {
 			}
 		})
 	}
+}
+
+// craftedFile returns a backup with correct checksums and any items. Its clock is 0, and its last token 100.
+func craftedFile(items ...backupItem) []byte {
+	summary := backupfile.Summary{Version: NewestVersion, LastToken: 100}
+	var encoded []byte
+	for _, item := range items {
+		encoded = appendMessage(encoded, &item)
+		if item.semaphore != nil {
+			summary.Semaphores++
+		}
+		if item.grant != nil {
+			summary.Holders++
+		}
+	}
+	return fileOf(summary, encoded)
+}
+
+func craftedSemaphore(name string, settings semaphore.Settings) backupItem {
+	return backupItem{semaphore: &semaphoreHeader{
+		storedSemaphore: storedSemaphore{name: name, capacity: 2, lastToken: 100},
+		settings:        settings,
+		scheduler:       &schedulerMessage{},
+	}}
+}
+
+// craftedGrant has the token 1 and the slot 0, and expires after 1 ms.
+func craftedGrant(holder, group, owner, label string) backupItem {
+	g := newGrant(holder, group, owner, label, 1)
+	g.token = 1
+	g.end = microsPerMilli
+	return backupItem{grant: new(g.message())}
+}
+
+func TestItemsThatNoServerWritesAreRejected(t *testing.T) {
+	long := strings.Repeat("x", semaphore.MaxName+1)
+	valid := craftedSemaphore("k", semaphore.Settings{})
+	// With a rate, this weight would make ranking.charge divide by zero, on every node and at every restart.
+	unsetWeight := override{limit: semaphore.SomeInt(1), weight: semaphore.OptionalInt{Value: 1 << 62}}
+
+	for name, items := range map[string][]backupItem{
+		"weight that is not set":     {valid, {group: &storedGroup{name: "g", override: unsetWeight}}},
+		"long key":                   {craftedSemaphore(long, semaphore.Settings{})},
+		"long group":                 {valid, {group: &storedGroup{name: long}}},
+		"long group of a grant":      {valid, craftedGrant("h", long, "", "")},
+		"long group of a quarantine": {valid, {quarantined: &quarantined{slots: []semaphore.Range{{}}, group: long}}},
+		"long holder":                {valid, craftedGrant(long, "", "", "")},
+		"long owner":                 {valid, craftedGrant("h", "", long, "")},
+		"long label":                 {valid, craftedGrant("h", "", "", long)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := withKey(t, "old")
+			replies := n.at(0, requestsOf(t, craftedFile(items...), "id", true)...)
+			wantCode(t, replies[1:2], semaphore.CodeInvalid)
+			n.wantKeys("old")
+		})
+	}
+}
+
+// If one quarantine replaced the other, a node that restarts from a snapshot would have more free slots than the rest.
+func TestQuarantinesWithTheSameTokenAndEndAreBothKept(t *testing.T) {
+	file := craftedFile(
+		craftedSemaphore("k", semaphore.Settings{Quarantine: semaphore.Some(ms(9))}),
+		backupItem{quarantined: &quarantined{until: 10 * microsPerMilli, token: 1, slots: []semaphore.Range{{First: 1, Last: 1}}}},
+		craftedGrant("h", "", "", ""))
+	n := newNode(t)
+	wantNumber(t, n.at(0, n.begin(0, requestsOf(t, file, "id", false))), 1)
+
+	if got := n.info(10, "k").Quarantined; got != 0 {
+		t.Errorf("got %d permits in quarantine after its end", got)
+	}
+}
+
+func TestSummaryCannotHideSemaphoresFromTheLimit(t *testing.T) {
+	first := craftedSemaphore("a", semaphore.Settings{})
+	second := craftedSemaphore("b", semaphore.Settings{})
+	file := fileOf(backupfile.Summary{Version: NewestVersion, LastToken: 100}, appendMessage(appendMessage(nil, &first), &second))
+	n := newNode(t)
+	n.limits.MaxSemaphores = 1
+
+	wantCode(t, n.at(0, requestsOf(t, file, "id", false)...)[1:2], semaphore.CodeInvalid)
 }
 
 // contents describes what a backup must preserve.
