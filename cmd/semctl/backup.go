@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"syscall"
@@ -27,6 +28,9 @@ const (
 	// abandonedAfter is how long a temporary file must be unchanged before --keep deletes it as the leftover of a killed run.
 	abandonedAfter = time.Hour
 )
+
+// tempNameSyntax matches the names that os.CreateTemp makes of tempName.
+var tempNameSyntax = regexp.MustCompile(`^\.semserver-[0-9]+\.tmp$`)
 
 type backupOptions struct {
 	path string // a file, a directory, or "-"
@@ -60,6 +64,15 @@ func (opts *backupOptions) run(ctx context.Context, c *client.Client, out *print
 		return &exitError{exitUsage, err}
 	}
 
+	// Choose before writing. Otherwise two runs that share the directory could each delete the other's new backup.
+	var obsolete []string
+	if opts.keep > 0 {
+		obsolete, err = obsoleteFiles(path, opts.keep)
+		if err != nil {
+			return fmt.Errorf("list old backups: %w", err)
+		}
+	}
+
 	var info client.BackupInfo
 	download := func(w io.Writer) (err error) {
 		info, err = c.Backup(ctx, w)
@@ -79,10 +92,7 @@ func (opts *backupOptions) run(ctx context.Context, c *client.Client, out *print
 	if err := out.print(backupObject(path, info), text); err != nil {
 		return err
 	}
-	if opts.keep == 0 {
-		return nil
-	}
-	return deleteOldBackups(path, opts.keep)
+	return deleteFiles(obsolete)
 }
 
 // target returns the path of the file to write, or "-".
@@ -157,31 +167,36 @@ func syncDirectory(path string) error {
 	return err
 }
 
-// deleteOldBackups keeps the backup at path, and the newest keep-1 others in its directory. It ignores files whose
-// names semctl has not chosen.
-func deleteOldBackups(path string, keep int64) error {
+// obsoleteFiles returns the paths to delete once there is a new backup at path: all but the newest keep-1 other backups
+// in its directory, and what killed runs have left. It ignores files whose names semctl has not chosen.
+func obsoleteFiles(path string, keep int64) ([]string, error) {
 	dir := filepath.Dir(path)
 	entries, err := os.ReadDir(dir) // sorted by name, and so by time
 	if err != nil {
-		return fmt.Errorf("delete old backups: %w", err)
+		return nil, err
 	}
 
 	// The new backup stays even if a wrong clock has given it the oldest name.
 	var others []string
-	var obsolete []string
+	var abandoned []string
 	for _, entry := range entries {
+		if !entry.Type().IsRegular() || entry.Name() == filepath.Base(path) {
+			continue
+		}
 		switch {
-		case isBackup(entry) && entry.Name() != filepath.Base(path):
-			others = append(others, entry.Name())
+		case isBackupName(entry.Name()):
+			others = append(others, filepath.Join(dir, entry.Name()))
 		case isAbandoned(entry):
-			obsolete = append(obsolete, entry.Name())
+			abandoned = append(abandoned, filepath.Join(dir, entry.Name()))
 		}
 	}
 	excess := max(0, int64(len(others))-(keep-1))
-	obsolete = append(obsolete, others[:excess]...)
+	return append(abandoned, others[:excess]...), nil
+}
 
-	for _, name := range obsolete {
-		err := os.Remove(filepath.Join(dir, name))
+func deleteFiles(paths []string) error {
+	for _, path := range paths {
+		err := os.Remove(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // another run may share the directory
 			return fmt.Errorf("delete old backups: %w", err)
 		}
@@ -189,14 +204,13 @@ func deleteOldBackups(path string, keep int64) error {
 	return nil
 }
 
-func isBackup(entry fs.DirEntry) bool {
-	_, err := time.Parse(backupName, entry.Name())
-	return err == nil && entry.Type().IsRegular()
+func isBackupName(name string) bool {
+	created, err := time.Parse(backupName, name)
+	return err == nil && created.Format(backupName) == name // Parse also accepts fractions of a second
 }
 
 func isAbandoned(entry fs.DirEntry) bool {
-	isTemporary, _ := filepath.Match(tempName, entry.Name()) // the pattern is valid
-	if !isTemporary {
+	if !tempNameSyntax.MatchString(entry.Name()) {
 		return false
 	}
 	info, err := entry.Info()

@@ -93,18 +93,44 @@ func TestKeepDeletesOnlyOldBackups(t *testing.T) {
 	t.Parallel()
 	s := start(t)
 	dir := t.TempDir()
-	// The last two are from the future, as if the clock had been set back.
-	names := []string{"notes.txt", "semserver-20010101T000000Z.backup", "semserver-29980101T000000Z.backup", "semserver-29990101T000000Z.backup"}
-	for _, name := range append(names, "semserver-by-hand.backup", ".semserver-running.tmp", ".semserver-killed.tmp") {
+	foreign := []string{".semserver-notes.tmp", "notes.txt", "semserver-19990101T000000.5Z.backup", "semserver-by-hand.backup"}
+	// Two are from the future, as if the clock had been set back.
+	obsolete := []string{".semserver-1.tmp", "semserver-20010101T000000Z.backup", "semserver-29980101T000000Z.backup"}
+	const newest = "semserver-29990101T000000Z.backup"
+	for _, name := range slices.Concat(foreign, obsolete, []string{newest}) {
 		must(0, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		must(0, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Now().Add(-2*time.Hour)))
 	}
-	must(0, os.Chtimes(filepath.Join(dir, ".semserver-killed.tmp"), time.Time{}, time.Now().Add(-2*time.Hour)))
+	const inProgress = ".semserver-2.tmp"
+	must(0, os.WriteFile(filepath.Join(dir, inProgress), nil, 0o600))
 	s.run(`semctl backup "$0" --keep 0`, dir, 64, "at least 1")
 	s.run(`semctl backup "$0/file" --keep 2`, dir, 64, "needs a directory")
 
 	s.run(`semctl backup "$0" --keep 2`, dir, 0, `semserver-\d{8}T\d{6}Z\.backup`)
 
 	saved := must(filepath.Glob(filepath.Join(dir, "semserver-20*")))[0]
-	wantFiles(t, dir, ".semserver-running.tmp", names[0], filepath.Base(saved), names[3], "semserver-by-hand.backup")
+	kept := append(foreign, inProgress, newest, filepath.Base(saved))
+	slices.Sort(kept)
+	wantFiles(t, dir, kept...)
 	s.run(`semctl restore "$0" --yes`, saved, 0, "restored 1 semaphore")
+}
+
+// The other run would otherwise do the same to this run's backup, and none would be left.
+func TestKeepSparesTheBackupOfAConcurrentRun(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	dir := t.TempDir()
+	network := startProxy(t, s.Addr)
+	network.Shut()
+	run := command(t, network.Addr, `semctl backup "$0" --keep 1 --timeout 1m`, dir).start()
+	testutil.Until(t, "the backup has started", func() bool { return len(must(os.ReadDir(dir))) > 0 })
+
+	other := filepath.Join(dir, "semserver-20010101T000000Z.backup")
+	must(0, os.WriteFile(other, nil, 0o600))
+	network.Restore()
+
+	run.wantExit(0)
+	if _, err := os.Stat(other); err != nil {
+		t.Error(err)
+	}
 }
