@@ -171,3 +171,10 @@ func TestRestoreEndsWaitsOnEveryNode(t *testing.T) {
 		}
 	}
 }
+
+// If the deadline seemed to have passed, the leader would fill the log with ticks.
+func TestDistantDeadlineDoesNotOverflow(t *testing.T) {
+	if got := (clockReading{}).until(1<<62, 0); got < semaphore.MaxDuration {
+		t.Errorf("got %v", got)
+	}
+}

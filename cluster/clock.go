@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/semserver/semserver/fsm"
@@ -38,6 +39,13 @@ type clockReading struct {
 // at returns the cluster's clock at a later local time.
 func (r clockReading) at(now time.Duration) fsm.Time {
 	return r.clock + fsm.Time((now-r.seen)/time.Microsecond)
+}
+
+// until returns the time from a local time to a deadline on the cluster's clock. It saturates, because a restored
+// backup can have any deadline.
+func (r clockReading) until(deadline fsm.Time, now time.Duration) time.Duration {
+	const longest = fsm.Time(math.MaxInt64 / time.Microsecond)
+	return time.Duration(min(deadline-r.at(now), longest)) * time.Microsecond
 }
 
 // every calls f once per interval until ctx is canceled.

@@ -284,6 +284,6 @@ func (p *proposer) untilTick(lead *leadership) time.Duration {
 		return 0
 	}
 
-	untilDeadline := time.Duration(state.nextDeadline-lead.clock.at(now)) * time.Microsecond
+	untilDeadline := lead.clock.until(state.nextDeadline, now)
 	return min(max(untilDeadline, earliest), latest)
 }
