@@ -140,9 +140,9 @@ func TestInterruptedRecoveryIsFinishedAtTheNextStart(t *testing.T) {
 func TestConflictingOptionsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, by := range map[string]func(*Config){
-		"must be NODE@INDEX":    func(c *Config) { c.RecoverSingle = "node-a" },
-		"require --peer-listen": func(c *Config) { c.Join = []string{"a:1"} },
-		"must be between 0":     func(c *Config) { c.BootstrapExpect = -1 },
+		"must be NODE@TERM:INDEX": func(c *Config) { c.RecoverSingle = "node-a" },
+		"require --peer-listen":   func(c *Config) { c.Join = []string{"a:1"} },
+		"must be between 0":       func(c *Config) { c.BootstrapExpect = -1 },
 	} {
 		cfg := testConfig(filepath.Join(t.TempDir(), "none"))
 		by(&cfg)
@@ -160,7 +160,7 @@ func TestRecoveryReplaysConfigurationChanges(t *testing.T) {
 	testutil.Until(t, "grant applied", func() bool { return f.nodes["a"].stateMachine.view.Load().stats.Holders == 1 })
 	a := f.nodes["a"]
 	f.stop("a", "b")
-	f.edit("a", func(c *Config) { c.RecoverSingle = storage.RecoveryPoint(a.id, a.raft.LastIndex()) })
+	f.edit("a", func(c *Config) { c.RecoverSingle = storage.RecoveryPointOf(a.id, a.raft) })
 	f.start("a")
 	if got := f.nodes["a"].stateMachine.view.Load().nodes.Present; len(got) != 2 {
 		t.Errorf("the replayed state has the nodes %v, want both", got)

@@ -49,7 +49,7 @@ func (c Config) validateStart() error {
 	case !c.hasPeers() && (len(c.Join) > 0 || c.BootstrapExpect > 0):
 		return errors.New("--join and --bootstrap-expect require --peer-listen")
 	case c.RecoverSingle != "" && !storage.IsRecoveryPoint(c.RecoverSingle):
-		return fmt.Errorf(`--recover-single must be NODE@INDEX, as in the survivor's log line "no quorum", not %q`, c.RecoverSingle)
+		return fmt.Errorf(`--recover-single must be NODE@TERM:INDEX, as in the survivor's log line "no quorum", not %q`, c.RecoverSingle)
 	case c.BootstrapExpect > 1 && len(c.Join) == 0:
 		return fmt.Errorf("--bootstrap-expect %d requires --join with the addresses of the other nodes", c.BootstrapExpect)
 	}

@@ -13,7 +13,7 @@ import (
 
 // The examples in the runbooks that the operator replaces.
 const (
-	recoveryPoint = `[0-9a-f]{16}@\d+`
+	recoveryPoint = `[0-9a-f]{16}@\d+:\d+`
 	backupName    = `semserver-[\w.:-]+\.backup`
 )
 

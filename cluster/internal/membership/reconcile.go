@@ -167,7 +167,7 @@ func (r *reconciler) reportMissingQuorum() {
 	if err == nil {
 		return
 	}
-	point := storage.RecoveryPoint(r.self.id, r.self.raft.LastIndex())
+	point := storage.RecoveryPointOf(r.self.id, r.self.raft)
 	r.self.limiter.Log(slog.LevelWarn, "no quorum; start the missing nodes, or recover if they are permanently lost", point,
 		"error", err, "recover_single", point)
 }

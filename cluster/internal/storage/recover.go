@@ -3,18 +3,22 @@ package storage
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 
 	"github.com/hashicorp/raft"
 )
 
-var recoveryPointSyntax = regexp.MustCompile(`^[0-9a-f]{16}@[0-9]+$`)
+var recoveryPointSyntax = regexp.MustCompile(`^[0-9a-f]{16}@[0-9]+:[0-9]+$`)
 
-// RecoveryPoint names one node and the end of its log. It is the value of --recover-single.
+// RecoveryPoint names one node and the last entry of its log. It is the value of --recover-single.
 //
 // Every new leader appends an entry. So a point becomes obsolete as soon as the node is part of a quorum again, whether
 // through a recovery or because the other nodes have returned. A setting that is left in place cannot act twice.
-func RecoveryPoint(node string, lastIndex uint64) string {
-	return fmt.Sprintf("%s@%d", node, lastIndex)
+//
+// The index alone would not do: a new leader can replace the end of the log by as many entries of its own. The term also
+// tells the operator which survivor has the most recent log (Raft paper 5.4.1).
+func RecoveryPoint(node string, term, index uint64) string {
+	return fmt.Sprintf("%s@%d:%d", node, term, index)
 }
 
 // IsRecoveryPoint reports whether text has the form of a result of [RecoveryPoint].
@@ -30,7 +34,29 @@ func (s *Store) RecoveryPoint() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read the end of the log: %w", err)
 	}
-	return RecoveryPoint(s.Identity.Get().ID, max(last, snapshot.Index)), nil
+	node := s.Identity.Get().ID
+	if last <= snapshot.Index {
+		return RecoveryPoint(node, snapshot.Term, snapshot.Index), nil
+	}
+
+	var entry raft.Log
+	if err := s.Log.GetLog(last, &entry); err != nil {
+		return "", fmt.Errorf("read the end of the log: %w", err)
+	}
+	return RecoveryPoint(node, entry.Term, entry.Index), nil
+}
+
+// RecoveryPointOf is like [Store.RecoveryPoint], for a node whose Raft is running.
+func RecoveryPointOf(node string, r *raft.Raft) string {
+	stats := r.Stats() // Raft has no other way to tell the terms
+	number := func(name string) uint64 {
+		n, _ := strconv.ParseUint(stats[name], 10, 64) // Raft has formatted it
+		return n
+	}
+	if number("last_log_index") <= number("last_snapshot_index") {
+		return RecoveryPoint(node, number("last_snapshot_term"), number("last_snapshot_index"))
+	}
+	return RecoveryPoint(node, number("last_log_term"), number("last_log_index"))
 }
 
 // checkNotDiverged returns ErrDiverged for a diverged directory, unless the operator has chosen to recover from it.

@@ -40,3 +40,18 @@ func TestInterruptedRecoveryMustBeRepeated(t *testing.T) {
 		t.Errorf("recovered %d entries with members %v (%v), want 10 with one member", len(state.Logs()), members, err)
 	}
 }
+
+// A former leader has entries that were never committed. When the others return, their leader replaces those.
+func TestRecoveryPointChangesIfTheEndOfTheLogIsReplaced(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	write(t, s, 2, 1, 10)
+	before, err := s.RecoveryPoint()
+	must(t, err, s.Log.DeleteRange(9, 10))
+	write(t, s, 3, 9, 10)
+
+	after, err := s.RecoveryPoint()
+	if err != nil || after == before {
+		t.Errorf("got %s (%v), want another point than before", after, err)
+	}
+}
