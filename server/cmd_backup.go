@@ -21,6 +21,7 @@ const (
 var (
 	errNoBackups = errorf("backup and restore are only available in cluster mode; " +
 		"in Redis mode, back up Redis itself, and save the settings with semctl export")
+	errNeedsAllGroups = semaphore.Errorf("NOPERM", "a restore replaces all groups, but the user may name only some; remove its %%G rules")
 	errNeedsAllKeys   = semaphore.Errorf("NOPERM", "this command concerns all semaphores, but the user may access only some; add ~*")
 	errTooManyBackups = semaphore.Errorf(semaphore.CodeBusy, "this server is already sending %d backups; retry later", maxBackups)
 )
@@ -114,6 +115,10 @@ func handleRestore(c *conn, args []string) (any, error) {
 	if backups == nil {
 		return nil, errNoBackups
 	}
+	if c.user.HasGroupRules() {
+		return nil, errNeedsAllGroups
+	}
+
 	id := args[0]
 	data := args[1]
 	force := len(args) == 3 && strings.EqualFold(args[2], "FORCE")

@@ -105,6 +105,7 @@ func TestInvalidRestoreDoesNotReachTheLog(t *testing.T) {
 func TestBackupsNeedAccessToAllKeys(t *testing.T) {
 	_, users := withUsers(t, `user tenant on >sesame ~team-* +@semaphore
 user reader on >sesame %R~* ~team-* +@semaphore
+user group on >sesame ~* %G~team +@admin
 user admin on >sesame ~* +@admin`)
 	r := start(t, users, func(c *Config) { c.Backups = &fakeBackups{text: "a", times: 1} })
 
@@ -113,6 +114,7 @@ user admin on >sesame ~* +@admin`)
 	const reachedHandler = "-ERR syntax error\r\n"
 	r.login(t, "tenant").send("SEM.BACKUP").want(denied).send("SEM.RESTORE id chunk NOW").want(denied)
 	r.login(t, "reader").send("SEM.BACKUP").want(backup).send("SEM.RESTORE id chunk NOW").want(denied)
+	r.login(t, "group").send("SEM.RESTORE id chunk NOW").want("-" + errNeedsAllGroups.Error() + "\r\n")
 	r.login(t, "admin").send("SEM.BACKUP").want(backup).send("SEM.RESTORE id chunk NOW").want(reachedHandler)
 }
 
