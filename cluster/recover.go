@@ -30,8 +30,17 @@ func (n *Node) shouldRecover() (bool, error) {
 		return false, nil
 	}
 
+	// A recovery appends no entry, so the value still matches if the node restarts before it has elected itself.
+	members, err := n.store.Configuration()
+	if err != nil {
+		return false, err
+	}
+	if onlyMember(members, raft.ServerID(id.ID)) && !id.Diverged {
+		return false, nil
+	}
+
 	// The others may have returned since the operator looked, and a recovery would then split the cluster. Start as a
-	// member instead. If they have a quorum, this node's log grows, which makes the value obsolete.
+	// member instead. If they have a quorum, this node gets a new entry, which makes the value obsolete.
 	address, found := n.membership.FindOtherMember()
 	if found && id.Diverged {
 		return false, fmt.Errorf("--recover-single: the member at %s is running: %w", address, storage.ErrDiverged)

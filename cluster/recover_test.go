@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -52,6 +53,22 @@ func TestRecoverSingleKeepsGrants(t *testing.T) {
 	if got := f.acquire("h"); got != token {
 		t.Errorf("token %d, want %d", got, token)
 	}
+	if got := f.nodes["a"].store.Identity.Get().Cluster; got != cluster {
+		t.Errorf("cluster %s after a second recovery, want %s", got, cluster)
+	}
+}
+
+// A recovery appends no entry, so the value still matches until the node has elected itself.
+func TestRestartBeforeTheFirstElectionDoesNotRecoverAgain(t *testing.T) {
+	t.Parallel()
+	f, _ := loseQuorum(t)
+	f.edit("a", func(c *Config) { c.ElectionTimeout = time.Minute })
+	f.start("a")
+	cluster := f.nodes["a"].store.Identity.Get().Cluster
+
+	f.stop("a")
+	f.start("a")
+
 	if got := f.nodes["a"].store.Identity.Get().Cluster; got != cluster {
 		t.Errorf("cluster %s after a second recovery, want %s", got, cluster)
 	}
