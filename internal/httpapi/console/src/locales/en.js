@@ -130,7 +130,8 @@ export default {
     pause: "Clients can pause too, often because a provider has asked them to. Resume only if the cause is gone.",
     rate: "Raise the rate limit if the resource allows it.",
     budget: "Raise the budget if the resource allows it.",
-    unlistedGroup: "The cause is in a group that is not listed here. Find it with “semctl groups”.",
+    unlistedGroup:
+      "These requests are in groups that are not listed here, and some may wait for another reason. “semctl groups” shows each.",
   },
   remedy: {
     release: "Release its permits",

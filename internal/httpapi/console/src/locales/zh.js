@@ -120,7 +120,7 @@ export default {
     pause: "客户端也可以发起暂停，通常是应服务提供方的要求。请确认原因已消除后再恢复。",
     rate: "如果资源允许，可以调高速率限制。",
     budget: "如果资源允许，可以调高预算。",
-    unlistedGroup: "原因在一个未列出的分组中，请用“semctl groups”查找。",
+    unlistedGroup: "这些请求属于未列出的分组，其中一些可能因其他原因等待。请用“semctl groups”查看各个分组。",
   },
   remedy: {
     release: "释放其许可",
