@@ -54,7 +54,7 @@ for (const { mode, start, links, groupButtons } of [
     await shows(page.locator("nav a"), links);
     await shows(page.locator(".heading button"), ["Edit settings", ...groupButtons, "Pause", "Delete"]);
     await says(section(page, "Why requests wait"), /No permit is free \(1 of 1 held\).*The oldest holder, “second”/);
-    await says(section(page, "Recent events"), /Forced release(“first” held 1 permit for \w+|first) · by default/);
+    await says(section(page, "Recent events"), /Forced release“first”( held 1 permit for \w+)? · by default/);
 
     await button(page, "Cancel last").click();
     await submit(page, "Cancel the wait");
@@ -106,7 +106,7 @@ browserTest("a user sees only the buttons that it may use", async (t, open) => {
   await signIn(page, "viewer", "wrong");
   await shows(page.getByRole("alert"), ["Incorrect username or password."]);
   await signIn(page, "viewer");
-  const readOnly = ["Sign out", "Held for"];
+  const readOnly = ["Sign out", "Waiters", "Held for"];
   await shows(holders(page), ["first"]);
   await shows(page.getByRole("button"), readOnly);
 
