@@ -17,11 +17,14 @@ func TestReadyNodeDescribesAllMembers(t *testing.T) {
 				equal(s, "member", got, Member{
 					ID: m.id(), Label: m.cfg.Label, Address: m.listen, ClientAddress: m.cfg.ClientAddress,
 					Role: []string{"leader", "follower", "follower"}[i], Voter: true, Self: m == viewer, Applied: got.Applied,
+					Reachable: true, Uptime: got.Uptime, Lag: got.Lag,
 				})
+				equal(s, "Uptime is positive", got.Uptime > 0, true)
 			}
 		}
 		settle()
 		equal(s, "Applied", n[1].describe(n[2]).Applied, int64(n[2].raft.AppliedIndex()))
+		equal(s, "Lag", n[1].describe(n[2]).Lag, 0)
 	})
 }
 
