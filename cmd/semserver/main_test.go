@@ -42,7 +42,7 @@ func TestEarlyExit(t *testing.T) {
 		{"-h", exitOK, "Usage: semserver"},
 		{"--version", exitOK, "semserver " + version.Describe() + "\n"},
 		{"--hold=5", exitUsage, "semserver: invalid argument"},
-		{"--config=" + file, exitUsage, "cannot unmarshal"},
+		{"--config=" + file, exitUsage, "line 1: expected keys and values"},
 		{"--listen=" + taken, exitFailure, "--listen"},
 		{"--unix=socket --http=" + taken, exitFailure, "--http"},
 		{"--unix=" + file, exitFailure, "not a socket"},
