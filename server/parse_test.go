@@ -33,9 +33,9 @@ func TestParse(t *testing.T) {
 		"SEM.ACQUIRE api:x HOLDER h LABEL l":          semaphore.Acquire{Key: "api:x", Holder: "h", Permits: 1, Template: capacityTemplate(20), Label: "l"},
 		"SEM.ACQUIRE b:x HOLDER h LABEL l":            semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Template: capacityTemplate(3), Label: "l"},
 		"SEM.ACQUIRE b:x HOLDER h LABEL l CAPACITY 9": semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Create: true, Capacity: 9, Template: capacityTemplate(3), Label: "l"},
-		"SEM.CREATE k 0":                              semaphore.Create{Key: "k"},
+		"SEM.CREATE k 0":                              semaphore.Create{Key: "k", User: "default"},
 		"SEM.CREATE k 5 LEASE 1 MAXLEASE 2 MAXHOLD 3 QUARANTINE 0 IDLE 5 MINTOKEN 7 IFABSENT": semaphore.Create{
-			Key: "k", Capacity: 5, MinToken: 7, IfAbsent: true, Settings: semaphore.Settings{
+			Key: "k", User: "default", Capacity: 5, MinToken: 7, IfAbsent: true, Settings: semaphore.Settings{
 				Lease: semaphore.Some(ms), MaxLease: semaphore.Some(2 * ms), MaxHold: semaphore.Some(3 * ms), Quarantine: semaphore.Some(0), Idle: semaphore.Some(5 * ms)}},
 		"SEM.RELEASE k h":                semaphore.Release{Key: "k", Holder: "h"},
 		"SEM.RELEASE k h TOKEN 7":        semaphore.Release{Key: "k", Holder: "h", Token: 7},
@@ -47,35 +47,35 @@ func TestParse(t *testing.T) {
 		"SEM.CHECK k h 9007199254740991": semaphore.Check{Key: "k", Holder: "h", Token: semaphore.MaxCapacity},
 		"SEM.RECONCILE k":                semaphore.Reconcile{Key: "k"},
 		"SEM.RECONCILE k CAPACITY 4":     semaphore.Reconcile{Key: "k", Adopt: true, Capacity: 4},
-		"SEM.RESIZE k 9007199254740991":  semaphore.Resize{Key: "k", Capacity: semaphore.MaxCapacity},
+		"SEM.RESIZE k 9007199254740991":  semaphore.Resize{Key: "k", User: "default", Capacity: semaphore.MaxCapacity},
 		"SEM.INFO k":                     semaphore.Inspect{Key: "k"},
 		"SEM.HOLDERS k":                  semaphore.Holders{Key: "k", Count: semaphore.DefaultCount},
 		"SEM.HOLDERS k COUNT 9999999 CURSOR 18446744073709551615": semaphore.Holders{Key: "k", Cursor: math.MaxUint64, Count: semaphore.MaxCount},
 		"SEM.WAITERS k CURSOR 0 COUNT 1":                          semaphore.Waiters{Key: "k", Count: 1},
 		"SEM.SCAN 5 MATCH a* COUNT 2":                             semaphore.Scan{Cursor: 5, Count: 2},
-		"SEM.DELETE k":                                            semaphore.Delete{Key: "k"},
-		"SEM.DELETE k FORCE":                                      semaphore.Delete{Key: "k", Force: true},
+		"SEM.DELETE k":                                            semaphore.Delete{Key: "k", User: "default"},
+		"SEM.DELETE k FORCE":                                      semaphore.Delete{Key: "k", User: "default", Force: true},
 
 		"SEM.ACQUIRE k HOLDER h LABEL l GROUP g PRIORITY 86400000 MAXWAITERS 3": semaphore.Acquire{
 			Key: "k", Holder: "h", Permits: 1, Label: "l", Group: "g", Priority: 24 * time.Hour, MaxWaiters: 3},
-		"SEM.CREATE k 0 GROUPLIMIT 1 RATE 2 3 MAXWAITERS 0": semaphore.Create{Key: "k", Settings: semaphore.Settings{
+		"SEM.CREATE k 0 GROUPLIMIT 1 RATE 2 3 MAXWAITERS 0": semaphore.Create{Key: "k", User: "default", Settings: semaphore.Settings{
 			GroupLimit: semaphore.SomeInt(1), MaxWaiters: semaphore.SomeInt(0), Rate: semaphore.NewRate(2, 3*ms, 0)}},
-		"SEM.RESIZE k 0 RATE 0 0":        semaphore.Resize{Key: "k", Settings: semaphore.Settings{Rate: semaphore.OptionalRate{Set: true}}},
-		"SEM.GROUP k g LIMIT 0 WEIGHT 2": semaphore.SetGroup{Key: "k", Group: "g", Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
-		"SEM.GROUP k g RESET":            semaphore.SetGroup{Key: "k", Group: "g", Reset: true},
+		"SEM.RESIZE k 0 RATE 0 0":        semaphore.Resize{Key: "k", User: "default", Settings: semaphore.Settings{Rate: semaphore.OptionalRate{Set: true}}},
+		"SEM.GROUP k g LIMIT 0 WEIGHT 2": semaphore.SetGroup{Key: "k", User: "default", Group: "g", Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
+		"SEM.GROUP k g RESET":            semaphore.SetGroup{Key: "k", User: "default", Group: "g", Reset: true},
 		"SEM.GROUPS k CURSOR 4 COUNT 2":  semaphore.Groups{Key: "k", Cursor: 4, Count: 2},
-		"SEM.PAUSE k 7":                  semaphore.Pause{Key: "k", Duration: 7 * ms},
+		"SEM.PAUSE k 7":                  semaphore.Pause{Key: "k", User: "default", Duration: 7 * ms},
 
-		"SEM.PAUSE k 7 GROUP g":                     semaphore.Pause{Key: "k", Duration: 7 * ms, Group: "g", HasGroup: true},
+		"SEM.PAUSE k 7 GROUP g":                     semaphore.Pause{Key: "k", User: "default", Duration: 7 * ms, Group: "g", HasGroup: true},
 		"SEM.ACQUIRE k HOLDER h LABEL l COST 12000": semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Label: "l", Cost: 12000},
 		"SEM.RELEASE k h COST 0":                    semaphore.Release{Key: "k", Holder: "h", Cost: semaphore.SomeInt(0)},
 		"SEM.RELEASE k h COST 9223372036854775807":  semaphore.Release{Key: "k", Holder: "h", Cost: semaphore.SomeInt(semaphore.MaxAmount)},
-		"SEM.CREATE k 0 RATE 2 3 BURST 4 BUDGET 5 6 burst 7": semaphore.Create{Key: "k", Settings: semaphore.Settings{
+		"SEM.CREATE k 0 RATE 2 3 BURST 4 BUDGET 5 6 burst 7": semaphore.Create{Key: "k", User: "default", Settings: semaphore.Settings{
 			Rate: semaphore.NewRate(2, 3*ms, 4), Budget: semaphore.NewBudget(5, 6*ms, 7)}},
-		"SEM.RESIZE k 0 BUDGET 1000000000000 2678400000 RATE 2 3 BURST 4": semaphore.Resize{Key: "k", Settings: semaphore.Settings{
+		"SEM.RESIZE k 0 BUDGET 1000000000000 2678400000 RATE 2 3 BURST 4": semaphore.Resize{Key: "k", User: "default", Settings: semaphore.Settings{
 			Rate: semaphore.NewRate(2, 3*ms, 4), Budget: semaphore.NewBudget(semaphore.MaxAmount, semaphore.MaxPeriod, semaphore.MaxAmount/20)}},
 		"SEM.GROUP k g RATE 0 0 BUDGET 5 6 BURST 7": semaphore.SetGroup{
-			Key: "k", Group: "g", Rate: semaphore.OptionalRate{Set: true}, Budget: semaphore.NewBudget(5, 6*ms, 7)},
+			Key: "k", User: "default", Group: "g", Rate: semaphore.OptionalRate{Set: true}, Budget: semaphore.NewBudget(5, 6*ms, 7)},
 	} {
 		got, err := parse(strings.Fields(line)...)
 		if err != nil || !reflect.DeepEqual(got.request, want) {
