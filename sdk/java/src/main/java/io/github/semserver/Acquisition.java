@@ -181,7 +181,7 @@ final class Acquisition {
         }
 
         Lease unused = result.join();
-        unused.settle(0);
+        unused.markUnused();
         return unused.release();
     }
 

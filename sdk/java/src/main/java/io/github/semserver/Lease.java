@@ -146,6 +146,14 @@ final class Lease {
         realCost = cost;
     }
 
+    /**
+     * Records a real cost of 0 for a grant that never reached the application. Unlike {@link #settle}, it does not warn
+     * after the release, because a cancellation and the delivery of the grant can both discard it.
+     */
+    void markUnused() {
+        realCost = 0L;
+    }
+
     /** Starts the release. The returned future completes on the event loop, and never fails. */
     CompletableFuture<Void> requestRelease() {
         markReleased();

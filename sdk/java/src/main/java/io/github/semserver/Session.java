@@ -160,7 +160,7 @@ final class Session implements Failover.Listener {
         var permit = new Permit(this, lease);
         boolean accepted = future.complete(permit);
         if (!accepted) {
-            permit.settle(0);
+            lease.markUnused();
             permit.releaseAsync();
         }
     }

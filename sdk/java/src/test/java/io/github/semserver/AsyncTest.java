@@ -65,16 +65,19 @@ class AsyncTest extends TestWithServer {
     @Test
     void cancellationAtAnyMomentLeavesNoPermit() throws Exception {
         client.resize(name, 1);
-        for (int i = 0; i < 500; i++) {
-            CompletableFuture<Permit> future = semaphore.acquireAsync();
-            long cancelAt = System.nanoTime() + i * 4000L;
-            while (System.nanoTime() < cancelAt) {
-                Thread.onSpinWait();
+        try (var warnings = new Warnings(name)) {
+            for (int i = 0; i < 500; i++) {
+                CompletableFuture<Permit> future = semaphore.acquireAsync();
+                long cancelAt = System.nanoTime() + i * 4000L;
+                while (System.nanoTime() < cancelAt) {
+                    Thread.onSpinWait();
+                }
+                if (!future.cancel(false)) {
+                    future.join().close();
+                }
+                semaphore.acquire().close(); // it would wait for an hour behind a leaked permit
             }
-            if (!future.cancel(false)) {
-                future.join().close();
-            }
-            semaphore.acquire().close(); // it would wait for an hour behind a leaked permit
+            assertEquals(List.of(), warnings.messages());
         }
     }
 

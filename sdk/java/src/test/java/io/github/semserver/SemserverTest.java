@@ -19,11 +19,7 @@ import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
-import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
-import java.util.logging.Handler;
-import java.util.logging.LogRecord;
-import java.util.logging.Logger;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.parallel.Execution;
@@ -223,38 +219,18 @@ class SemserverTest extends TestWithServer {
 
     @Test
     void forgottenPermitLogsWarningAndStaysHeld() throws Exception {
-        var warnings = new LinkedBlockingQueue<String>();
-        Logger logger = Logger.getLogger("io.github.semserver");
-        var handler = new Handler() {
-            @Override
-            public void publish(LogRecord record) {
-                if (record.getMessage().contains(name)) {
-                    warnings.add(record.getMessage());
-                }
-            }
-
-            @Override
-            public void flush() {}
-
-            @Override
-            public void close() {}
-        };
-
-        logger.addHandler(handler);
-        try {
+        try (var warnings = new Warnings(name)) {
             mutex.acquire().close();
             String holder = mutex.lease(Duration.ofSeconds(3)).acquire().holder();
             TestServer.await(() -> {
                 System.gc();
-                return !warnings.isEmpty();
+                return !warnings.messages().isEmpty();
             });
 
             long renewals = client.info(name).counters().renewals();
             TestServer.await(() -> client.info(name).counters().renewals() > renewals);
-            assertEquals(1, warnings.size());
-            assertTrue(warnings.remove().contains(holder));
-        } finally {
-            logger.removeHandler(handler);
+            assertEquals(1, warnings.messages().size());
+            assertTrue(warnings.messages().get(0).contains(holder));
         }
     }
 
