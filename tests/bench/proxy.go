@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -88,13 +89,14 @@ func proxyOverhead(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// alternate runs the operations in turn, and returns the median time of each in microseconds.
+// alternate runs the operations in turn, and returns the median time of each in microseconds. The order is random, because a
+// process answers faster if it has just run.
 func alternate(operations ...func() (time.Duration, error)) ([]float64, error) {
 	samples := make([][]float64, len(operations))
 	for range proxySamples {
-		for i, operation := range operations {
+		for _, i := range rand.Perm(len(operations)) {
 			time.Sleep(proxyPause)
-			took, err := operation()
+			took, err := operations[i]()
 			if err != nil {
 				return nil, err
 			}
