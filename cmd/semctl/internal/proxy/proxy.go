@@ -218,6 +218,12 @@ func (p *Proxy) admit(w http.ResponseWriter, r *http.Request) {
 		}
 	}()
 	p.forward(w, r)
+
+	// The release follows at once, and wakes other threads. Send the buffered end of the response first. After an upgrade,
+	// the connection no longer belongs to w.
+	if r.Header.Get("Upgrade") == "" {
+		_ = http.NewResponseController(w).Flush() // fails only if the caller is gone
+	}
 }
 
 // lossOf returns the error of the permit whose loss has canceled a request, or nil.
