@@ -102,6 +102,7 @@ type grant struct {
 	slots    arrayOf[Slots] // empty if the permits have no slots
 	lease    lease
 	replayed bool // the holder ID already had this grant, and the server has returned it again
+	queued   bool // the request had to wait for it
 }
 
 // acquisition is the state of one call to Acquire.
@@ -220,7 +221,7 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 		return grant{}, &NoPermitError{Name: a.name, RetryAfter: retryAfter, Reason: ErrNoPermit}
 	}
 
-	g := grant{lease: lease{start: a.sentAt}}
+	g := grant{lease: lease{start: a.sentAt}, queued: o.queued}
 	var holder string
 	var slot int64
 	fields := tuple{&holder, &g.token, &slot, &g.lease.length, &g.replayed}

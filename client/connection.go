@@ -105,6 +105,18 @@ func (c *connection) fail(reason error) {
 
 // send queues a command. It does not block.
 func (c *connection) send(call *call) {
+	c.enqueue(call)
+	notify(c.writable)
+}
+
+// sendWithin is like send, but the command waits up to d for a later one, with which it then shares a write.
+func (c *connection) sendWithin(d time.Duration, call *call) {
+	c.enqueue(call)
+	time.AfterFunc(d, func() { notify(c.writable) })
+}
+
+// enqueue adds a command to the next write, or to the backlog. It does not wake the writer.
+func (c *connection) enqueue(call *call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if call.class == ordinary && c.inWindow == window {
@@ -112,7 +124,6 @@ func (c *connection) send(call *call) {
 		return
 	}
 	c.encode(call)
-	notify(c.writable)
 }
 
 // roundTrip sends commands in order, and returns a value or an *Error for each. If it fails,

@@ -114,3 +114,17 @@ func TestHealthCheckToleratesOneClusterDown(t *testing.T) {
 		wantErr(t, context.Cause(c.ctx), &Error{Code: "CLUSTERDOWN"})
 	})
 }
+
+func TestDelayedCommandSharesTheNextWrite(t *testing.T) {
+	f := setup(t)
+	c := connect(t, f.addr)
+	conn, err := c.failover.connection(t.Context())
+	wantErr(t, err, nil)
+	var replies []any
+
+	conn.sendWithin(time.Hour, &call{args: []any{"SEM.PAUSE", "s", 60_000}, onReply: func(reply any) { replies = append(replies, reply) }})
+	_, err = c.Acquire(t.Context(), "s", Wait(0))
+
+	wantErr(t, err, ErrNoPermit)
+	wantEqual(t, "replies to the delayed command", len(replies), 1)
+}

@@ -145,6 +145,26 @@ func TestReleaseAsyncComesBeforeTheNextAcquire(t *testing.T) {
 		acquire(t, f.direct, Wait(0)).ReleaseAsync()
 	}
 	f.await("in_use", 0)
+
+	for range 200 {
+		p := acquire(t, f.direct)
+		wantEqual(t, "the request had to wait", p.state.grant.queued, false)
+		p.ReleaseAsync()
+	}
+	f.await("in_use", 0)
+}
+
+func TestGrantRecordsThatItsRequestWaited(t *testing.T) {
+	f := setup(t)
+	first := acquire(t, f.direct)
+	finish := start(t.Context(), t, f.direct)
+	f.await("waiters", 1)
+
+	first.ReleaseAsync()
+
+	second := finish(nil)
+	wantEqual(t, "queued", second.state.grant.queued, true)
+	wantErr(t, second.Release(), nil)
 }
 
 func TestReleaseAsyncDoesNotWaitButCloseDoes(t *testing.T) {

@@ -8,8 +8,14 @@ import (
 	"time"
 )
 
-// releaseTimeout is the longest time that Permit.Release tries to reach a server.
-const releaseTimeout = 10 * time.Second
+const (
+	// releaseTimeout is the longest time that Permit.Release tries to reach a server.
+	releaseTimeout = 10 * time.Second
+
+	// releaseDelay is how long Permit.ReleaseAsync may hold back a release. If the caller's next acquire follows in that
+	// time, the server flushes both at once. Otherwise that acquire would first wait for the flush of the release.
+	releaseDelay = 2 * time.Millisecond
+)
 
 // permitState is the state behind a Permit.
 type permitState struct {
@@ -279,7 +285,15 @@ func (s *permitState) releaseAsync() {
 	if sent {
 		args := appendToken([]any{"SEM.RELEASE", s.request.name, s.request.holder}, s.grant.token)
 		args = appendInt(args, "COST", s.realCost)
-		state.conn.send(&call{args: args, class: ordinary, onReply: func(reply any) { answered <- reply }})
+		release := &call{args: args, class: ordinary, onReply: func(reply any) { answered <- reply }}
+
+		// Do not delay other requests for this permit. If ours had to wait, there is probably a queue. If ours could not
+		// wait, then the next one probably cannot either.
+		if s.grant.queued || s.request.timeout == 0 {
+			state.conn.send(release)
+		} else {
+			state.conn.sendWithin(releaseDelay, release)
+		}
 	}
 
 	go func() {

@@ -41,8 +41,10 @@ type wait struct {
 	failOpenAt  time.Duration // the end of FailOpenDelay once the retries are exhausted, and otherwise 0
 	unresolved  int           // attempts whose result we never saw; the server may have queued or granted them
 	superseded  int           // SUPERSEDED replies that settle has attributed to unresolved attempts
-	heapIndex   int           // position in waits.unsent; stale while the wait is elsewhere
-	withdrawn   bool          // the caller has given up, so the wait is not resent
+
+	queued    bool // the server has replied WAITING to an attempt
+	heapIndex int  // position in waits.unsent; stale while the wait is elsewhere
+	withdrawn bool // the caller has given up, so the wait is not resent
 }
 
 func newWait(r *request, now time.Duration) *wait {
@@ -55,7 +57,8 @@ func newWait(r *request, now time.Duration) *wait {
 
 // outcome ends a wait.
 type outcome struct {
-	reply     any // from the server; valid if err is nil
+	reply     any  // from the server; valid if err is nil
+	queued    bool // the server has made the request wait before this reply
 	err       error
 	unguarded bool // err is an outage, and the work may start without a permit
 }
@@ -204,6 +207,7 @@ func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
 	}
 
 	ws.conn.setPolling(true)
+	w.queued = true
 	w.resetRetries()
 	if 0 < allowed && allowed < timeout {
 		// The server has shortened the wait to its --max-wait. A request that times out loses its position in
@@ -282,7 +286,7 @@ func (ws *waits) settle(w *wait, reply any) {
 		return
 	}
 
-	w.outcome <- outcome{reply: reply}
+	w.outcome <- outcome{reply: reply, queued: w.queued}
 }
 
 // extend replaces an attempt that the server has shortened to its --max-wait. The new attempt has the same
