@@ -24,9 +24,8 @@ const (
 	// proxySamples is the number of requests per round and path.
 	proxySamples = 300
 
-	// proxyPause separates the requests, so that each one is uncontended. Otherwise its acquire would wait for the flush of
-	// the previous release.
-	proxyPause = 3 * time.Millisecond
+	// proxyPause separates the turns, so that the previous release is over when a turn begins.
+	proxyPause = 5 * time.Millisecond
 
 	// plainProxyVariable makes this program a plain reverse proxy. Its value is the address to listen on, a space, and the
 	// upstream's URL. The baseline must be a process too, because a hop between processes costs more than one within ours.
@@ -62,9 +61,18 @@ func proxyOverhead(ctx context.Context, b *bench) error {
 		}
 	}
 
+	// Back to back, each acquire follows the release of the previous request at once.
+	if err := b.compareProxies(ctx, "single requests", 1, c, plainAddr, limitedAddr); err != nil {
+		return err
+	}
+	return b.compareProxies(ctx, "back to back", 50, c, plainAddr, limitedAddr)
+}
+
+// compareProxies adds a row for requests that come in bursts of the given size.
+func (b *bench) compareProxies(ctx context.Context, name string, burst int, c *client.Client, plainAddr, limitedAddr string) error {
 	var added, acquires []float64
 	for round := range b.rounds {
-		medians, err := alternate(
+		medians, err := alternate(burst,
 			func() (time.Duration, error) { return timeRequest(ctx, plainAddr) },
 			func() (time.Duration, error) { return timeRequest(ctx, limitedAddr) },
 			func() (time.Duration, error) { return timeClientAcquire(ctx, c) },
@@ -73,14 +81,14 @@ func proxyOverhead(ctx context.Context, b *bench) error {
 			return err
 		}
 		plain, limited, acquire := medians[0], medians[1], medians[2]
-		b.progress("proxy, round %d: plain %.0f µs, limited %.0f µs, acquire %.0f µs", round+1, plain, limited, acquire)
+		b.progress("proxy, %s, round %d: plain %.0f µs, limited %.0f µs, acquire %.0f µs", name, round+1, plain, limited, acquire)
 		added = append(added, limited-plain)
 		acquires = append(acquires, acquire)
 	}
 
 	ratio := medianRatio(added, acquires)
 	b.rows = append(b.rows, row{
-		name:     "latency that semctl proxy adds to a plain reverse proxy, p50",
+		name:     "latency that semctl proxy adds to a plain reverse proxy, p50, " + name,
 		value:    fmt.Sprintf("%.0f µs", median(added)),
 		baseline: fmt.Sprintf("uncontended acquire %.0f µs", median(acquires)),
 		ratio:    fmt.Sprintf("%.2f", ratio),
@@ -89,18 +97,20 @@ func proxyOverhead(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// alternate runs the operations in turn, and returns the median time of each in microseconds. The order is random, because a
-// process answers faster if it has just run.
-func alternate(operations ...func() (time.Duration, error)) ([]float64, error) {
+// alternate runs the operations in turns of burst calls each, and returns the median time of each operation in microseconds.
+// The order of the turns is random, because a process answers faster if it has just run.
+func alternate(burst int, operations ...func() (time.Duration, error)) ([]float64, error) {
 	samples := make([][]float64, len(operations))
-	for range proxySamples {
+	for range proxySamples / burst {
 		for _, i := range rand.Perm(len(operations)) {
 			time.Sleep(proxyPause)
-			took, err := operations[i]()
-			if err != nil {
-				return nil, err
+			for range burst {
+				took, err := operations[i]()
+				if err != nil {
+					return nil, err
+				}
+				samples[i] = append(samples[i], took.Seconds()*1e6)
 			}
-			samples[i] = append(samples[i], took.Seconds()*1e6)
 		}
 	}
 
