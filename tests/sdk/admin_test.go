@@ -83,9 +83,9 @@ func TestSetGroup(t *testing.T) {
 		f.setCapacity("s", 5)
 		c := f.client()
 		for _, step := range []struct{ options, want string }{
-			{"limit=3 weight=2", "[[acme 0 0 3 2 none 0 0 -1 -1 -1 -1 -1 -1 0]]"},
-			{"limit=0", "[[acme 0 0 0 2 none 0 0 -1 -1 -1 -1 -1 -1 0]]"},
-			{"rate=9 rateperiod=60000 rateburst=3 budget=2000 budgetperiod=1000", "[[acme 0 0 0 2 none 0 0 9 60000 3 2000 1000 100 100]]"},
+			{"limit=3 weight=2", "[[acme 0 0 3 2 none 0 0 -1 -1 -1 -1 -1 -1 0 3]]"},
+			{"limit=0", "[[acme 0 0 0 2 none 0 0 -1 -1 -1 -1 -1 -1 0 0]]"},
+			{"rate=9 rateperiod=60000 rateburst=3 budget=2000 budgetperiod=1000", "[[acme 0 0 0 2 none 0 0 9 60000 3 2000 1000 100 100 0]]"},
 			{"reset=1", "[]"},
 		} {
 			c.call("setgroup", "s", strings.Fields("group=acme "+step.options)...)
