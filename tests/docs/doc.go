@@ -1,5 +1,5 @@
-// Package docs runs the code blocks of the README, the guides and the other pages in pagePatterns, as a reader would
-// paste them. Run it with `make test-docs`, or one page with `make test-docs ARGS='-run /guard-a-job'`.
+// Package docs runs the code blocks of every page that docs/README.md links to, as a reader would paste them.
+// Run it with `make test-docs`, or one page with `make test-docs ARGS='-run /guard-a-job'`.
 //
 // Each page gets one bash, a copy of the repository as its directory, and private Linux namespaces. So it can use the
 // default ports, and leaves no process behind. The blocks run from top to bottom, and every command must succeed.

@@ -13,20 +13,54 @@ import (
 
 const root = "../../" // of the repository
 
-// pagePatterns name the pages to run.
-var pagePatterns = []string{
-	"README.md",
-	"docs/guides/*.md",
-	"docs/reference/commands.md",
-	"docs/reference/http.md",
-	"docs/operation/three-nodes.md",
-	"docs/operation/backup.md",
+// index links to every page of the documentation.
+const index = "docs/README.md"
+
+// testedElsewhere are the pages that this package does not run.
+var testedElsewhere = []string{
+	"docs/operation/runbooks.md",         // the drills in tests/deploy run it
+	"docs/reference/clients.md",          // generated from the programs in tests/redisclients
+	"docs/reference/semctl-reference.md", // generated from the help of semctl
+}
+
+// notRunYet are the pages whose blocks still need directives.
+var notRunYet = []string{
+	"docs/concepts/basics.md",
+	"docs/concepts/design.md",
+	"docs/concepts/performance.md",
+	"docs/concepts/testing.md",
+	"docs/operation/cluster.md",
+	"docs/operation/console.md",
+	"docs/operation/install.md",
+	"docs/operation/kubernetes.md",
+	"docs/operation/load-balancer.md",
+	"docs/operation/monitoring.md",
+	"docs/operation/security.md",
+	"docs/operation/server.md",
+	"docs/operation/sizing.md",
+	"docs/operation/troubleshooting.md",
+	"docs/reference/configuration.md",
+	"docs/reference/semctl.md",
+
+	"examples/litellm/README.md",
+
+	"docs/reference/client.md",
+	"sdk/README.md",
+	"sdk/java/README.md",
+	"sdk/python/README.md",
+	"sdk/typescript/README.md",
 }
 
 // page is a Markdown file.
 type page struct {
 	path   string // from the repository's root
 	blocks []block
+}
+
+// name is the name of the page's test: that of its file, or for a README that of its folder.
+func (p page) name() string {
+	path := strings.TrimSuffix(p.path, "/README.md")
+	return strings.TrimSuffix(filepath.Base(path), ".md")
 }
 
 // block is a code block, or the command of a "run" directive.
@@ -54,7 +88,7 @@ func parseBlocks(text string) ([]block, error) {
 	pending := map[string]string{} // directives for the next block
 	lines := strings.Split(text, "\n")
 
-	add := func(index int, language string, body []string, indent string) {
+	add := func(start int, language string, body []string, indent string) {
 		var text strings.Builder
 		for _, line := range body {
 			text.WriteString(strings.TrimPrefix(line, indent) + "\n")
@@ -62,7 +96,7 @@ func parseBlocks(text string) ([]block, error) {
 		if slices.Contains([]string{"", "bash", "console"}, language) {
 			language = "sh"
 		}
-		blocks = append(blocks, block{line: index + 1, language: language, text: text.String(), directives: pending})
+		blocks = append(blocks, block{line: start + 1, language: language, text: text.String(), directives: pending})
 		pending = map[string]string{}
 	}
 
@@ -104,23 +138,33 @@ func parseBlocks(text string) ([]block, error) {
 	return blocks, nil
 }
 
-// readPages parses the pages of pagePatterns.
+// pageLink matches a link to a whole page.
+var pageLink = regexp.MustCompile(`\]\(([^)#]+\.md)\)`)
+
+// readPages parses the pages of the index that have blocks, except for those that are tested elsewhere.
 func readPages(t *testing.T) []page {
 	t.Helper()
-	var pages []page
-	for _, pattern := range pagePatterns {
-		paths, _ := filepath.Glob(root + pattern)
-		if len(paths) == 0 {
-			t.Fatalf("no page matches %s", pattern)
-		}
+	var paths []string
+	for _, link := range pageLink.FindAllStringSubmatch(readFile(t, root+index), -1) {
+		paths = append(paths, filepath.Join(filepath.Dir(index), link[1]))
+	}
+	slices.Sort(paths)
 
-		for _, path := range paths {
-			blocks, err := parseBlocks(readFile(t, path))
-			if err != nil {
-				t.Fatalf("%s: %v", path, err)
-			}
-			pages = append(pages, page{path: strings.TrimPrefix(path, root), blocks: blocks})
+	var pages []page
+	for _, path := range slices.Compact(paths) {
+		if slices.Contains(testedElsewhere, path) || slices.Contains(notRunYet, path) {
+			continue
 		}
+		blocks, err := parseBlocks(readFile(t, root+path))
+		if err != nil {
+			t.Fatalf("%s: %v", path, err)
+		}
+		if len(blocks) > 0 {
+			pages = append(pages, page{path: path, blocks: blocks})
+		}
+	}
+	if len(pages) == 0 {
+		t.Fatalf("%s links to no page with a block", index)
 	}
 	return pages
 }

@@ -28,7 +28,7 @@ var elapsedLine = regexp.MustCompile(`(?m)^\(\d+\.\d+s\)$`)
 
 func TestPages(t *testing.T) {
 	for _, p := range readPages(t) {
-		t.Run(strings.TrimSuffix(filepath.Base(p.path), ".md"), func(t *testing.T) {
+		t.Run(p.name(), func(t *testing.T) {
 			t.Parallel()
 			s := startSession(t)
 			for _, b := range p.blocks {
