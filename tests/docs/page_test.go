@@ -42,8 +42,6 @@ var notRunYet = []string{
 	"docs/reference/configuration.md",
 	"docs/reference/semctl.md",
 
-	"examples/litellm/README.md",
-
 	"docs/reference/client.md",
 	"sdk/README.md",
 	"sdk/java/README.md",
