@@ -5,54 +5,93 @@ package deploy
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
-
-	"github.com/semserver/semserver/internal/testutil"
 )
 
+// composeProject has the fields that the test reads from the output of `docker compose config`.
+type composeProject struct {
+	Services map[string]struct {
+		Command     []string
+		Environment map[string]string
+		Secrets     []struct{ Source, Target string }
+		Volumes     []struct{ Target string }
+		Ports       []struct{ Target int }
+		Healthcheck struct{ Test []string }
+	}
+	Secrets map[string]struct{ File string }
+}
+
+// TestComposeFileFormsCluster runs the commands of the installation page, with a stand-in for docker.
 func TestComposeFileFormsCluster(t *testing.T) {
 	t.Parallel()
-	var project struct {
-		Services map[string]struct {
-			Command          []string
-			Environment      map[string]string
-			Secrets, Volumes []struct{ Target string }
-			Ports            []struct{ Target int }
-			Healthcheck      struct{ Test []string }
-		}
-	}
-	config := run(t, exec.Command("docker-compose", "--file=../../deploy/compose/compose.yaml", "config", "--format=json"))
+	clone := t.TempDir()
+	mustShell(`mkdir -p "$0/deploy/compose"; cp ../../deploy/compose/compose.yaml "$0/deploy/compose"`, clone)
+	var project composeProject
+	config := run(t, exec.Command("docker-compose", "--file", clone+"/deploy/compose/compose.yaml", "config", "--format=json"))
 	if err := json.Unmarshal([]byte(config), &project); err != nil {
 		t.Fatal(err)
 	}
-	containers, hosts, secret := map[string]*container{}, "", strings.Repeat("s", 32)
-	for name := range project.Services {
-		containers[name] = newContainer(t)
-		hosts += fmt.Sprintln(containers[name].ip, name)
-	}
 
+	containers := map[string]*container{}
 	var addrs []string
 	for name, service := range project.Services {
+		containers[name] = newContainer(t)
+		addrs = append(addrs, fmt.Sprint(containers[name].ip, ":", service.Ports[0].Target))
+	}
+	standIns := serveStandIns(t, []command{
+		{`docker compose up --wait`, func([]string, []byte) (string, error) {
+			return "", project.up(t, containers)
+		}},
+		{`docker compose exec (\S+) (\S+) (.+)`, func(args []string, _ []byte) (string, error) {
+			if containers[args[0]] == nil {
+				return "", errNotFound
+			}
+			return output(containers[args[0]].command(args[1], strings.Fields(args[2])...))
+		}},
+	})
+
+	block := coveredBlocks(t, "../../docs/operation/install.md", 1)[0]
+	if nodes := paste(t, workstation{dir: clone, standIns: standIns}, block); !strings.Contains(nodes, "node1") {
+		t.Errorf("got\n%swant the list of nodes", nodes)
+	}
+	wantSharedLimit(t, addrs, strings.TrimSpace(readFile(project.Secrets["password"].File)))
+}
+
+// up starts each service in its container, and waits until all pass their health checks.
+func (p composeProject) up(t *testing.T, containers map[string]*container) error {
+	var hosts string
+	for name, c := range containers {
+		hosts += fmt.Sprintln(c.ip, name)
+	}
+
+	for name, service := range p.Services {
 		c := containers[name]
 		c.write("/etc/hosts", hosts)
 		for name, value := range service.Environment {
 			c.setenv(name, value)
 		}
 		for _, s := range service.Secrets {
-			c.write(s.Target, secret)
+			secret, err := os.ReadFile(p.Secrets[s.Source].File)
+			if err != nil {
+				return err
+			}
+			c.write(s.Target, string(secret))
 		}
 		for _, v := range service.Volumes {
 			c.mount("--bind", t.TempDir(), v.Target)
 		}
 		start(t, c.command("semserver", service.Command...))
-		addrs = append(addrs, fmt.Sprint(c.ip, ":", service.Ports[0].Target))
 	}
 
-	for name, service := range project.Services {
+	for name, service := range p.Services {
 		check := service.Healthcheck.Test
-		testutil.Await(t, func() error { return containers[name].command(check[1], check[2:]...).Run() })
+		err := waitUntil(name+" is healthy", func() bool { return containers[name].command(check[1], check[2:]...).Run() == nil })
+		if err != nil {
+			return err
+		}
 	}
-	wantSharedLimit(t, addrs, secret)
+	return nil
 }

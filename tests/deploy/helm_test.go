@@ -198,8 +198,13 @@ func render(args ...string) string {
 // validate lints the chart with a values file, and validates its output against the Kubernetes schemas.
 func validate(t *testing.T, values string) {
 	run(t, exec.Command("helm", "lint", "--strict", chart, "--values", values))
+	validateManifest(t, render("--values", values))
+}
+
+// validateManifest validates objects against the Kubernetes schemas.
+func validateManifest(t *testing.T, text string) {
 	cmd := exec.Command("kubernetes-validate", "--strict", "-")
-	cmd.Stdin = strings.NewReader(render("--values", values))
+	cmd.Stdin = strings.NewReader(text)
 	run(t, cmd)
 }
 

@@ -4,9 +4,9 @@ package deploy
 
 import (
 	"bytes"
+	"encoding/base64"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 )
@@ -16,13 +16,10 @@ var errNotFound = errors.New("not found")
 
 // bash returns the operator's shell, which starts in a clone of the repository.
 func (k *kubernetes) bash(args ...string) *exec.Cmd {
-	cmd := exec.Command("bash", args...)
-	cmd.Dir = k.workDir
-	cmd.Env = []string{"PATH=" + k.standIns + ":" + os.Getenv("PATH"), standInSocket + "=" + k.standIns + "/socket"}
-	return cmd
+	return workstation{dir: k.workDir, standIns: k.standIns}.bash(args...)
 }
 
-// commands returns the stand-ins for helm and kubectl.
+// commands returns the stand-ins for docker, helm and kubectl.
 func (k *kubernetes) commands() []command {
 	var job string // the name of the job that has completed
 	checkJob := func(args []string, _ []byte) (string, error) {
@@ -32,7 +29,36 @@ func (k *kubernetes) commands() []command {
 		return "", nil
 	}
 
+	var built, pushed string // the names of images
+
 	return []command{
+		{`docker build --build-arg \S+ -t (\S+) \.`, func(args []string, _ []byte) (string, error) {
+			built = args[0]
+			return "", nil
+		}},
+		{`docker push (\S+)`, func(args []string, _ []byte) (string, error) {
+			if args[0] != built {
+				return "", errNotFound
+			}
+			pushed = built
+			return "", nil
+		}},
+		{`helm install semserver deploy/helm/semserver --set (\S+)`, func(args []string, _ []byte) (string, error) {
+			if err := k.upgrade("--set", args[0]); err != nil {
+				return "", err
+			}
+			if image := k.object("StatefulSet/semserver").Spec.Template.Spec.Containers[0].Image; image != pushed {
+				return "", fmt.Errorf("image %s: %w", image, errNotFound)
+			}
+			return "", nil
+		}},
+		{`helm upgrade semserver deploy/helm/semserver --reset-then-reuse-values`, func([]string, []byte) (string, error) {
+			return "", k.upgrade("--set", "image.tag=next") // as a new version of the chart would
+		}},
+		{`kubectl get secret (\S+) -o jsonpath=\{\.data\.(\w+)\}`, func(args []string, _ []byte) (string, error) {
+			return base64.StdEncoding.EncodeToString([]byte(k.secret(secretKey{args[0], args[1]}))), nil
+		}},
+		{`kubectl port-forward service/(\S+) (\d+)`, k.checkServicePort},
 		{`helm upgrade semserver deploy/helm/semserver --reuse-values --set (\S+)`, func(args []string, _ []byte) (string, error) {
 			return "", k.upgrade("--set", args[0])
 		}},
@@ -67,6 +93,15 @@ func (k *kubernetes) checkExists(name string) error {
 		return fmt.Errorf("%s: %w", name, errNotFound)
 	}
 	return nil
+}
+
+func (k *kubernetes) checkServicePort(args []string, _ []byte) (string, error) {
+	for _, port := range k.object("Service/" + args[0]).Spec.Ports {
+		if fmt.Sprint(port.Port) == args[1] {
+			return "", nil
+		}
+	}
+	return "", errNotFound
 }
 
 // runJob runs a job of a CronJob to its end.

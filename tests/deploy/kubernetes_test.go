@@ -32,7 +32,7 @@ type kubernetes struct {
 	routine   bool   // no server may log an error
 	serviceIP string // leads to port 7360 of the ready pods
 	workDir   string // of the operator's shell
-	standIns  string // directory with kubectl and helm
+	standIns  string // directory with docker, kubectl and helm
 	wg        sync.WaitGroup
 
 	mu       sync.Mutex
@@ -90,7 +90,7 @@ func newKubernetes(t *testing.T, routine bool) *kubernetes {
 
 	k.serviceIP = serveVirtualAddress(t, k.endpoints)
 	k.standIns = serveStandIns(t, k.commands())
-	mustShell(`ln -s "$(realpath ../../deploy)" "$0"`, k.workDir)
+	mustShell(`ln -s "$(realpath ../../deploy)" "$(realpath ../../Makefile)" "$0"`, k.workDir)
 	return k
 }
 
@@ -217,13 +217,18 @@ func (k *kubernetes) newPod(name string, template podTemplate, claims ...volume)
 	p := &pod{container: newContainer(k.t), name: name, template: template}
 	spec := template.Spec.Containers[0]
 	p.write("/etc/hosts", k.hosts())
-	p.limitMemory(spec.Resources.Limits.Memory)
+	if limit := spec.Resources.Limits.Memory; limit != "" {
+		p.limitMemory(limit)
+	}
 
 	variables := []string{}
 	for _, env := range spec.Env {
 		value := strings.NewReplacer(variables...).Replace(env.Value)
 		if env.ValueFrom.FieldRef.FieldPath == "metadata.name" {
 			value = name
+		}
+		if key := env.ValueFrom.SecretKeyRef; key.Name != "" {
+			value = k.objects["Secret/"+key.Name].Data[key.Key]
 		}
 		p.setenv(env.Name, value)
 		variables = append(variables, "$("+env.Name+")", value)
@@ -279,7 +284,7 @@ func (c *container) limitMemory(limit string) {
 
 // hosts returns the DNS records as a hosts file. The caller holds mu.
 func (k *kubernetes) hosts() string {
-	hosts := fmt.Sprintf("%s redis\n%s semserver.test.svc\n", gateway, k.serviceIP)
+	hosts := fmt.Sprintf("%s redis\n%s semserver.test.svc semserver\n", gateway, k.serviceIP)
 	service := k.objects.workload().Spec.ServiceName
 	if !k.objects["Service/"+service].Spec.PublishNotReadyAddresses {
 		return hosts

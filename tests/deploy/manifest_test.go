@@ -29,6 +29,7 @@ type object struct {
 			Spec struct{ Template podTemplate }
 		}
 
+		Ports                    []struct{ Port int } // of a Service
 		PublishNotReadyAddresses bool
 		Endpoints                []endpoint
 		Groups                   json.RawMessage // of a PrometheusRule
@@ -63,8 +64,9 @@ type podTemplate struct {
 }
 
 type podSpec struct {
-	Containers []containerSpec
-	Volumes    []volume
+	InitContainers []containerSpec
+	Containers     []containerSpec
+	Volumes        []volume
 }
 
 type volume struct {
@@ -78,11 +80,15 @@ type volume struct {
 }
 
 type containerSpec struct {
+	Image         string
 	Command, Args []string
 	WorkingDir    string
 	Env           []struct {
 		Name, Value string
-		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
+		ValueFrom   struct {
+			FieldRef     struct{ FieldPath string }
+			SecretKeyRef secretKey
+		}
 	}
 	Ports []struct {
 		Name          string

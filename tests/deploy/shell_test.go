@@ -17,7 +17,7 @@ import (
 )
 
 // standIns are the programs that the tests imitate.
-var standIns = []string{"helm", "kubectl", "systemctl", "journalctl"}
+var standIns = []string{"docker", "helm", "kubectl", "systemctl", "journalctl"}
 
 // standInSocket is the variable that tells a stand-in where the test listens.
 const standInSocket = "STAND_IN_SOCKET"
@@ -103,6 +103,19 @@ func answer(c call, commands []command) callResult {
 // shell is a place where an operator types commands.
 type shell interface {
 	bash(args ...string) *exec.Cmd
+}
+
+// workstation is a shell outside of any container.
+type workstation struct {
+	dir      string // the working directory
+	standIns string // from serveStandIns
+}
+
+func (w workstation) bash(args ...string) *exec.Cmd {
+	cmd := exec.Command("bash", args...)
+	cmd.Dir = w.dir
+	cmd.Env = []string{"PATH=" + w.standIns + ":" + os.Getenv("PATH"), standInSocket + "=" + w.standIns + "/socket"}
+	return cmd
 }
 
 // runbook is the part of a section of docs/operation/runbooks.md that is about one platform.
