@@ -18,7 +18,7 @@
 //
 // A comment of the form <!-- test: DIRECTIVE --> is invisible to readers. One directive is a step of its own:
 //
-//	run COMMAND      Runs a shell command, to prepare or check something. See testdata/session.sh for helpers.
+//	run COMMAND      Runs a shell command, to prepare or check something. See testdata/*.sh for helpers.
 //
 // The others apply to the next block:
 //
@@ -26,6 +26,7 @@
 //	retry            Repeats each command that shows output until it matches, as a reader would wait for a job to start.
 //	exits STATUS     The last command fails with this status.
 //	prints TEXT      The output contains this text, although the page does not show it.
+//	output COMMAND   The block is the output of this command, which the page does not show.
 //	serves PORT      The command keeps running, as in another terminal, until a later block serves that port.
 //	file NAME        The block is the content of a file.
 //	compile          The code is only compiled, because it needs another product's server.

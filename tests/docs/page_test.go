@@ -25,22 +25,6 @@ var testedElsewhere = []string{
 
 // notRunYet are the pages whose blocks still need directives.
 var notRunYet = []string{
-	"docs/concepts/basics.md",
-	"docs/concepts/design.md",
-	"docs/concepts/performance.md",
-	"docs/concepts/testing.md",
-	"docs/operation/cluster.md",
-	"docs/operation/console.md",
-	"docs/operation/install.md",
-	"docs/operation/kubernetes.md",
-	"docs/operation/load-balancer.md",
-	"docs/operation/monitoring.md",
-	"docs/operation/security.md",
-	"docs/operation/server.md",
-	"docs/operation/sizing.md",
-	"docs/operation/troubleshooting.md",
-	"docs/reference/configuration.md",
-	"docs/reference/semctl.md",
 
 	"docs/reference/client.md",
 	"sdk/README.md",
@@ -77,7 +61,7 @@ func (b block) has(directive string) bool {
 var (
 	directiveLine  = regexp.MustCompile(`^ *<!-- test: (\S+) *(.*?) *-->$`)
 	fenceLine      = regexp.MustCompile("^( *)```(\\w*)")
-	directiveNames = []string{"varies", "retry", "exits", "prints", "serves", "file", "compile", "covered", "skip"}
+	directiveNames = []string{"varies", "retry", "exits", "prints", "output", "serves", "file", "compile", "covered", "skip"}
 )
 
 // parseBlocks returns the blocks of a Markdown text, in order.
@@ -226,7 +210,7 @@ func TestNoBlockIsForgotten(t *testing.T) {
 				if b.directives["skip"] == "" {
 					t.Errorf("%s:%d: give a reason for skipping the block", p.path, b.line)
 				}
-			case b.language != "sh" && !b.has("file"):
+			case b.language != "sh" && !b.has("file") && !b.has("output"):
 				if _, err := os.Stat("testdata/bin/run-" + b.language); err != nil {
 					t.Errorf("%s:%d: nothing runs this %s block; see tests/docs/doc.go", p.path, b.line, b.language)
 				}

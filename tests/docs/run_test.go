@@ -98,6 +98,8 @@ func (s *session) runBlock(b block) error {
 		return nil
 	case b.has("file"):
 		return os.WriteFile(filepath.Join(s.shell.Dir, b.directives["file"]), []byte(b.text), 0o644)
+	case b.has("output"):
+		return s.runAndCompare(b, exchange{command: b.directives["output"] + "\n", output: b.text}, b.directives["exits"])
 	case b.has("serves"):
 		return s.runWithoutComparing(b, "serve "+b.directives["serves"]+" "+interpreter+" "+s.save(b.text))
 	case b.has("compile"):

@@ -2,7 +2,7 @@
 # Prepares the shell of a page. It runs in new namespaces, with REPOSITORY and SCRATCH set by run_test.go.
 
 export TESTDATA=$REPOSITORY/tests/docs/testdata
-export PATH=$REPOSITORY/bin:$TESTDATA/bin:$REPOSITORY/.cache/docs/python/bin:$PATH
+export PATH=$REPOSITORY/bin:$TESTDATA/bin:$REPOSITORY/.cache/docs/python/bin:$PATH:/usr/sbin
 export PYTHONPATH=$REPOSITORY/sdk/python/src PYTHONPYCACHEPREFIX=$REPOSITORY/.cache/docs/pycache
 export PIP_NO_INDEX=1 PIP_FIND_LINKS=$REPOSITORY/.cache/docs/wheels
 export CGO_ENABLED=0 GOFLAGS=-trimpath # as in `make build`, so that Go finds the packages in its cache
@@ -12,6 +12,7 @@ unset ARGS MAKEFLAGS MAKELEVEL # of `make test-docs`, which a page's own make mu
 # The host names in the pages are this machine.
 ip link set lo up || exit
 echo "127.0.0.1 localhost $HOSTNAME vllm api.example.com" >"$SCRATCH/hosts"
+echo "10.0.0.100 SERVER semserver.internal" >>"$SCRATCH/hosts" # after start_network
 mount --bind "$SCRATCH/hosts" /etc/hosts || exit
 
 # begin_step FILE and end_step surround each step. end_step prints the status of the first command that has failed, or 0.
@@ -42,6 +43,9 @@ confirm() {
 
 # The remaining functions are for "run" directives too.
 
+# shellcheck source=operation.sh
+source "$TESTDATA/operation.sh"
+
 # await COMMAND... repeats a command until it succeeds, for up to a minute.
 await() {
   local deadline=$((SECONDS + 60))
@@ -71,8 +75,11 @@ serve() {
     kill -0 "${servers[$1]}" || return
     sleep 0.1
   done
-  [ "$1" != 7360 ] || await semctl list
+  [ "$1" != 7360 ] || await answers
 }
+
+# answers succeeds if the server executes a request, or rejects it for lack of a login.
+answers() { semctl list || [ $? -ne 69 ]; }
 
 # stop PORT ends the command that serve has started, as Ctrl-C would.
 stop() {
