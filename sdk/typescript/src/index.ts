@@ -1,3 +1,6 @@
+// Since TypeScript 6, a project no longer loads the types of Node.js unless something asks for them.
+/// <reference types="node" preserve="true" />
+
 export type {
   CreateOptions,
   GroupOptions,

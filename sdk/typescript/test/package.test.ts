@@ -95,7 +95,7 @@ for (const { file, module, resolution, form } of [
       resolve("node_modules/.bin/tsc"),
       ...["--noEmit", "--strict", "--listFiles", "--target", "es2022"],
       ...["--module", module, "--moduleResolution", resolution],
-      ...["--types", "node", "--typeRoots", resolve("node_modules/@types")],
+      ...["--typeRoots", resolve("node_modules/@types")],
       file,
     );
     assert.ok(files.includes(`@semserver/client/dist/${form}/index.d.ts`));
