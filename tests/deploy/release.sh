@@ -3,7 +3,7 @@
 #
 # Builds a release as the workflow does, and uses it as its users would: it starts the server from the archive, and
 # takes a permit with each library, installed into an empty project. It signs the Maven bundle with a throwaway key, and
-# publishes it to a stand-in for Maven Central.
+# publishes it to a stand-in for Maven Central. It also installs the Java library from a clone, as its README says.
 set -Eeuo pipefail
 trap 'echo "release.sh:$LINENO: failed: $BASH_COMMAND" >&2' ERR
 cd "$(dirname "$0")/../.."
@@ -110,6 +110,7 @@ publish_bundle() {
   "$root/tools/release-maven" publish bundle.zip
 }
 
+# use_java DEPENDENCY runs a program whose pom.xml has this <dependency> element.
 use_java() {
   cat >pom.xml <<XML
 <project>
@@ -121,7 +122,7 @@ use_java() {
     <repository><id>release-test</id><url>file://$work/central</url></repository>
   </repositories>
   <dependencies>
-    <dependency><groupId>io.github.semserver</groupId><artifactId>semserver</artifactId><version>$version</version></dependency>
+    $1
   </dependencies>
 </project>
 XML
@@ -138,12 +139,31 @@ class Main {
     }
 }
 JAVA
-  # Maven never downloads a version twice. Without the purge, this would test the jar of an earlier run.
-  local mvn=(mvn --batch-mode --quiet --strict-checksums) plugin=org.apache.maven.plugins:maven-dependency-plugin:3.8.1
-  "${mvn[@]}" $plugin:purge-local-repository -DmanualInclude="io.github.semserver:semserver:$version" -DreResolve=false
-  "${mvn[@]}" $plugin:copy-dependencies -DoutputDirectory=lib
-  [ "$(ls lib)" = "semserver-$version.jar" ]
+  maven_dependency copy-dependencies -DoutputDirectory=lib
   java --class-path 'lib/*' Main.java
+}
+
+maven_dependency() {
+  mvn --batch-mode --quiet --strict-checksums "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:$1" "${@:2}"
+}
+
+# Maven keeps every version that it has downloaded or installed. Without this, we would test the jar of an earlier run.
+forget_java_library() {
+  maven_dependency purge-local-repository -DmanualInclude=io.github.semserver:semserver -DreResolve=false
+}
+
+use_released_java() {
+  forget_java_library
+  use_java "<dependency><groupId>io.github.semserver</groupId><artifactId>semserver</artifactId><version>$version</version></dependency>"
+  [ "$(ls lib)" = "semserver-$version.jar" ]
+}
+
+use_java_from_clone() {
+  local readme=$root/sdk/java/README.md
+  forget_java_library
+  git -C "$root" ls-files -z sdk/java | tar --directory "$root" --null --files-from - --create | tar --extract
+  bash -ec "$(grep '^    mvn ' "$readme") --batch-mode --quiet"
+  use_java "$(sed -n '/^<dependency>/,/^<\/dependency>/p' "$readme")"
 }
 
 tools/release-build "v$version"
@@ -153,5 +173,6 @@ in_project wheel use_python "$dist/pypi/semserver-$python_version-py3-none-any.w
 in_project sdist use_python "$dist/pypi/semserver-$python_version.tar.gz"
 in_project npm use_typescript
 in_project bundle publish_bundle
-in_project maven use_java
+in_project maven use_released_java
+in_project clone use_java_from_clone
 echo ok
