@@ -2,8 +2,8 @@
 // Run it with `make test-docs`, or one page with `make test-docs ARGS='-run /guard-a-job'`.
 //
 // Each page gets one bash, a copy of the repository as its directory, and private Linux namespaces. So it can use the
-// default ports, and leaves no process behind. It has no network: pip installs from a folder that ./setup fills.
-// The blocks run from top to bottom, and every command must succeed.
+// default ports, and leaves no process behind. It has no network: pip installs from a folder that ./setup fills,
+// and npm from its cache. The blocks run from top to bottom, and every command must succeed.
 //
 //	A block with     Is
 //	no prompt        a list of shell commands
@@ -27,6 +27,7 @@
 //	exits STATUS     The last command fails with this status.
 //	prints TEXT      The output contains this text, although the page does not show it.
 //	output COMMAND   The block is the output of this command, which the page does not show.
+//	then CODE        This line continues the block, for example to call the function that the block defines.
 //	serves PORT      The command keeps running, as in another terminal, until a later block serves that port.
 //	file NAME        The block is the content of a file.
 //	compile          The code is only compiled, because it needs another product's server.

@@ -24,14 +24,7 @@ var testedElsewhere = []string{
 }
 
 // notRunYet are the pages whose blocks still need directives.
-var notRunYet = []string{
-
-	"docs/reference/client.md",
-	"sdk/README.md",
-	"sdk/java/README.md",
-	"sdk/python/README.md",
-	"sdk/typescript/README.md",
-}
+var notRunYet = []string{}
 
 // page is a Markdown file.
 type page struct {
@@ -61,7 +54,7 @@ func (b block) has(directive string) bool {
 var (
 	directiveLine  = regexp.MustCompile(`^ *<!-- test: (\S+) *(.*?) *-->$`)
 	fenceLine      = regexp.MustCompile("^( *)```(\\w*)")
-	directiveNames = []string{"varies", "retry", "exits", "prints", "output", "serves", "file", "compile", "covered", "skip"}
+	directiveNames = []string{"varies", "retry", "exits", "prints", "output", "then", "serves", "file", "compile", "covered", "skip"}
 )
 
 // parseBlocks returns the blocks of a Markdown text, in order.

@@ -92,6 +92,9 @@ func (s *session) runBlock(b block) error {
 	if b.language != "sh" {
 		interpreter = "run-" + b.language
 	}
+	if b.has("then") {
+		b.text += b.directives["then"] + "\n"
+	}
 
 	switch {
 	case b.has("skip"), b.has("covered"):

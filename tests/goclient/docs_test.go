@@ -1,7 +1,6 @@
 package goclient
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,28 +12,30 @@ import (
 	"github.com/semserver/semserver/semservertest"
 )
 
-// TestDocs runs the first Go block of docs/reference/client.md in a new module, and compiles the others.
-func TestDocs(t *testing.T) {
+// TestQuickStart runs the program and the commands at the top of docs/reference/client.md.
+// tests/docs runs the rest of the page. It has no network, which `go mod tidy` may need.
+func TestQuickStart(t *testing.T) {
 	t.Parallel()
 	root, err := filepath.Abs("../..")
 	wantErr(t, err, nil)
 	page, err := os.ReadFile(filepath.Join(root, "docs/reference/client.md"))
 	wantErr(t, err, nil)
-	blocks := regexp.MustCompile("(?ms)^```go\n(.*?)^```$").FindAllStringSubmatch(string(page), -1)
-	program := strings.Replace(blocks[0][1], client.DefaultAddr, semservertest.Start(t), 1)
-	program = strings.Replace(program, `"fmt"`, `"errors"; "fmt"`, 1) // for the other blocks
-	for _, block := range blocks[1:] {
-		program += fmt.Sprintf("\nfunc _(ctx context.Context, c *client.Client) error {\n%s}\n", block[1])
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```\n.*?\n\n(    .*?)\n\n").FindStringSubmatch(string(page))
+	if blocks == nil {
+		t.Fatal("the page has no Go block that is followed by commands")
 	}
-	dir := t.TempDir()
+	program := strings.Replace(blocks[1], client.DefaultAddr, semservertest.Start(t), 1)
+	commands := blocks[2]
+
+	// The page expects the new directory next to the clone.
+	dir := filepath.Join(t.TempDir(), "loader")
+	wantErr(t, os.Mkdir(dir, 0o700), nil)
+	wantErr(t, os.Symlink(root, filepath.Join(dir, "../semserver")), nil)
 	wantErr(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o600), nil)
 
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `
-		go mod init example.com/loader
-		go mod edit -replace github.com/semserver/semserver="$0"
-		go mod tidy
-		CGO_ENABLED=0 go run -trimpath .`, root)
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", commands)
 	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath") // as in `make build`, to share its cache
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "loading in slot 0 with token ") {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -4,14 +4,14 @@
 export TESTDATA=$REPOSITORY/tests/docs/testdata
 export PATH=$REPOSITORY/bin:$TESTDATA/bin:$REPOSITORY/.cache/docs/python/bin:$PATH:/usr/sbin
 export PYTHONPATH=$REPOSITORY/sdk/python/src PYTHONPYCACHEPREFIX=$REPOSITORY/.cache/docs/pycache
-export PIP_NO_INDEX=1 PIP_FIND_LINKS=$REPOSITORY/.cache/docs/wheels
+export PIP_NO_INDEX=1 PIP_FIND_LINKS=$REPOSITORY/.cache/docs/wheels npm_config_offline=true
 export CGO_ENABLED=0 GOFLAGS=-trimpath # as in `make build`, so that Go finds the packages in its cache
 unset "${!SEMSERVER_@}" "${!SEMCTL_@}" {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
 unset ARGS MAKEFLAGS MAKELEVEL # of `make test-docs`, which a page's own make must not inherit
 
 # The host names in the pages are this machine.
 ip link set lo up || exit
-echo "127.0.0.1 localhost $HOSTNAME vllm api.example.com" >"$SCRATCH/hosts"
+echo "127.0.0.1 localhost $HOSTNAME vllm api.example.com sem-1 sem-2 sem-3" >"$SCRATCH/hosts"
 echo "10.0.0.100 SERVER semserver.internal" >>"$SCRATCH/hosts" # after start_network
 mount --bind "$SCRATCH/hosts" /etc/hosts || exit
 
@@ -95,6 +95,33 @@ start_server() {
   stop 7360
   rm -rf semserver-data
   serve 7360 semserver "$@"
+}
+
+# require_tls restarts semserver with TLS, under the names sem-1 to sem-3. Only the user "app" can acquire. It writes the
+# files that a client needs, ca.pem and password.
+require_tls() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=semserver \
+    -addext subjectAltName=DNS:sem-1,DNS:sem-2,DNS:sem-3,IP:127.0.0.1 -keyout server.key -out ca.pem || return
+  echo password >password
+  printf '%s\n' 'user app on >password ~* +@all' 'user default on nopass ~* +@connection +@read' >users.acl
+  export SEMCTL_TLS_CA=$PWD/ca.pem
+  serve 7360 semserver --tls-cert ca.pem --tls-key server.key --acl-file users.acl
+}
+
+# restart_server starts semserver again with its data, after `stop 7360` or require_tls.
+restart_server() {
+  unset SEMCTL_TLS_CA
+  serve 7360 semserver
+}
+
+# has_field SEMAPHORE FIELD VALUE succeeds if SEM.INFO reports this value.
+has_field() { semctl info "$1" --json | grep "\"$2\":$3[,}]"; }
+
+# enter_project changes to an empty directory, next to the clone, which it can reach as ../semserver. `cd -` returns.
+enter_project() {
+  ln -s "$PWD" "$SCRATCH/semserver"
+  mkdir "$SCRATCH/project"
+  cd "$SCRATCH/project" || return
 }
 
 # start_redis starts an empty Redis on its default port.

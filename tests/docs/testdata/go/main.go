@@ -3,6 +3,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log"
 	"net/http"
 	"os"
@@ -17,6 +19,8 @@ import (
 
 // No block uses all imports.
 var (
+	_ = errors.Is
+	_ = fmt.Println
 	_ time.Duration
 	_ semhttp.Limiter
 )
@@ -51,3 +55,7 @@ func work(ctx context.Context) error {
 	cmd.Stdout = os.Stdout
 	return cmd.Run()
 }
+
+func load(ctx context.Context, _ *client.Permit) error { return work(ctx) }
+
+func callAPI(ctx context.Context, _ int64) error { return work(ctx) }

@@ -1,16 +1,36 @@
+package docs;
+
+import static docs.Example.Web.*;
+
 import com.hazelcast.core.HazelcastInstance;
 import com.hazelcast.cp.ISemaphore;
+import com.sun.net.httpserver.HttpServer;
 import io.github.semserver.*;
+import java.io.*;
+import java.net.*;
+import java.net.http.*;
+import java.net.http.HttpResponse.BodyHandlers;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
+import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Stream;
 import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.recipes.locks.*;
 import org.redisson.api.*;
+import org.springframework.beans.factory.annotation.Value;
+import org.springframework.context.annotation.*;
 
-/** Surrounds a block of Java from a page. */
+/** Surrounds a block of Java from a page. The names are fields, so that a block can declare its own. */
 class Example {
+    static Semserver semserver = Semserver.create();
+    static DistributedSemaphore api = semserver.semaphore("api").capacity(5);
+    static ExecutorService executor = Executors.newCachedThreadPool();
     static RedissonClient redisson;
+
+    // The rows never end, so only the loss of its permit stops a block that writes them.
+    static Iterable<String> rows = () -> Stream.generate(() -> "row").iterator();
 
     // For the blocks that are only compiled.
     static CuratorFramework curator;
@@ -20,7 +40,7 @@ class Example {
         if (Boolean.getBoolean("redisson")) {
             redisson = org.redisson.Redisson.create();
         }
-        try (Semserver semserver = Semserver.create()) {
+        try {
             // SNIPPET
         } catch (Exception e) {
             e.printStackTrace();
@@ -31,5 +51,60 @@ class Example {
 
     static void work() throws Exception {
         new ProcessBuilder("work").inheritIO().start().waitFor();
+    }
+
+    static void callApi(long token) throws Exception {
+        work();
+    }
+
+    static void warmCache() throws Exception {
+        work();
+    }
+
+    static long askModel() {
+        return 4500;
+    }
+
+    static void write(String row) throws InterruptedException {
+        Thread.sleep(100);
+    }
+
+    /** Returns only when it is interrupted. */
+    static void longCall() {
+        while (!Thread.interrupted()) {
+            LockSupport.park();
+        }
+    }
+
+    /** A service that answers with the output of "work". It starts when a block first uses one of the fields. */
+    static class Web {
+        static HttpClient http = HttpClient.newHttpClient();
+        static HttpRequest request = HttpRequest.newBuilder(start()).build();
+
+        private static URI start() {
+            try {
+                HttpServer server = HttpServer.create(new InetSocketAddress(8000), 0);
+                server.createContext("/", exchange -> {
+                    exchange.sendResponseHeaders(200, 0);
+                    new ProcessBuilder("work").start().getInputStream().transferTo(exchange.getResponseBody());
+                    exchange.close();
+                });
+                server.start();
+                return URI.create("http://localhost:8000");
+            } catch (IOException e) {
+                throw new UncheckedIOException(e);
+            }
+        }
+    }
+
+    static class Spring {
+        /** Starts an application with this configuration, and works with a permit of its semaphore. */
+        static void run(Class<?> configuration) throws Exception {
+            System.setProperty("semserver.addresses", "sem-1,sem-2,sem-3");
+            try (var context = new AnnotationConfigApplicationContext(configuration);
+                    Permit permit = context.getBean(DistributedSemaphore.class).acquire()) {
+                work();
+            }
+        }
     }
 }

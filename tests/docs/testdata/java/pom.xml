@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The products against which the "before" code of docs/guides/migrate.md is compiled. -->
+<!-- What the Java blocks use: Spring, and the products in the "before" code of docs/guides/migrate.md. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.semserver</groupId>
@@ -21,6 +21,11 @@
       <groupId>com.hazelcast</groupId>
       <artifactId>hazelcast</artifactId>
       <version>5.5.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-context</artifactId>
+      <version>6.2.11</version>
     </dependency>
   </dependencies>
 </project>
