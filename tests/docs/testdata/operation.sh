@@ -10,6 +10,7 @@ start_network() {
 
 # start_on N COMMAND... starts a server on machine N. Its log is node-N.log, and its exit status goes to node-N.status.
 start_on() {
+  on "$1" true || return # creates the machine, so that the next command does not race for that
   { on "$@" &>"node-$1.log"; echo $? >"node-$1.status"; } &
   disown
 }
