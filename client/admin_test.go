@@ -42,11 +42,6 @@ func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
 	wantEqual(t, "commands", strings.ReplaceAll(fmt.Sprint(s.Commands()), "SEM.NODE ", ""), "[LIST ADD h:1 REMOVE b TRANSFER]")
 }
 
-func TestNodesAreSortedByLabel(t *testing.T) {
-	s := scripted(t, "*2\r\n*2\r\n+label\r\n+b\r\n*2\r\n+label\r\n+a\r\n")
-	wantEqual(t, "Nodes", fmt.Sprint(connect(t, s.Addr()).Nodes(t.Context())), "[[{label a}] [{label b}]] <nil>")
-}
-
 func TestGroupsAndPause(t *testing.T) {
 	f := setup(t)
 	c, ctx := f.direct, t.Context()

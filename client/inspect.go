@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -175,14 +173,6 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 
 // Nodes lists the members of the cluster (SEM.NODE LIST), sorted by label. It works without a leader.
 func (c *Client) Nodes(ctx context.Context) ([]Fields, error) {
-	nodes, err := c.listNodes(ctx)
-
-	// The server sorts by ID, which is random.
-	slices.SortStableFunc(nodes, func(a, b Fields) int { return strings.Compare(a.Text("label"), b.Text("label")) })
-	return nodes, err
-}
-
-func (c *Client) listNodes(ctx context.Context) ([]Fields, error) {
 	args := []any{"SEM.NODE", "LIST"}
 
 	state, _ := c.failover.current()

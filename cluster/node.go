@@ -297,7 +297,7 @@ func (n *Node) Ready() error {
 	return nil
 }
 
-// Members returns the members of the cluster, sorted by ID. It does not block.
+// Members returns the members of the cluster, sorted by label. It does not block.
 func (n *Node) Members() []membership.Member { return n.membership.Members() }
 
 // Add adds the empty node at a peer address and returns its ID. See [membership.Manager.Add].

@@ -29,7 +29,7 @@ func clusterCommand() *command {
 // shard is a Topology as cluster clients see it.
 type shard struct {
 	Topology
-	nodes []shardNode // the members that have a client address: first the master, then the others by ID
+	nodes []shardNode // the members that have a client address: first the master, then the others by label
 	err   error       // set if there is no master
 }
 

@@ -12,7 +12,7 @@ import (
 func nodeCommand() *command {
 	return &command{name: "sem.node", summary: "Manages the nodes in cluster mode.", subcommands: []*command{
 		{name: "list", flags: flagAdmin, handle: handleNodeList,
-			summary: "Lists the nodes of the cluster.",
+			summary: "Lists the nodes of the cluster, sorted by label.",
 			reply:   "One map per node: id, label, address, role, voter, self, client_address, applied_index (-1 if unknown), reachable, version, uptime_ms, and lag in log entries behind the leader. The last two are null if unknown."},
 		{name: "add", usage: "address", flags: flagAdmin, handle: withClusterAdmin((*Server).addNode),
 			summary: "Adds the empty node at this peer address.",

@@ -27,7 +27,7 @@ type Member struct {
 	Lag       int64         // log entries that it is behind the leader; -1 if unknown
 }
 
-// Members returns the members sorted by ID. Details of other members are a second or two old.
+// Members returns the members sorted by label. Details of other members are a second or two old.
 func (m *Manager) Members() []Member {
 	leader, _ := m.self.leader()
 	var members []Member
@@ -71,7 +71,9 @@ func (m *Manager) Members() []Member {
 		}
 		members = append(members, member)
 	}
-	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+
+	// Labels need not be unique.
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Or(cmp.Compare(a.Label, b.Label), cmp.Compare(a.ID, b.ID)) })
 	return members
 }
 

@@ -28,6 +28,16 @@ func TestReadyNodeDescribesAllMembers(t *testing.T) {
 	})
 }
 
+// With five nodes, the order of their random IDs is that of their labels in only one run of 120.
+func TestMembersAreSortedByLabel(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(5)
+		for i, m := range n[2].Members() {
+			equal(s, "label", m.Label, fmt.Sprint("node-", i))
+		}
+	})
+}
+
 func TestReadyReportsMissingQuorum(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n, nonVoter := s.newCluster(3), s.newNode()
