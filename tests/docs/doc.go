@@ -2,8 +2,8 @@
 // Run it with `make test-docs`, or one page with `make test-docs ARGS='-run /guard-a-job'`.
 //
 // Each page gets one bash, a copy of the repository as its directory, and private Linux namespaces. So it can use the
-// default ports, and leaves no process behind. It has no network: pip installs from a folder that ./setup fills,
-// and npm from its cache. The blocks run from top to bottom, and every command must succeed.
+// default ports, and leaves no process behind. It has no network: pip and npm install what ./setup has downloaded.
+// The blocks run from top to bottom, and every command must succeed.
 //
 //	A block with     Is
 //	no prompt        a list of shell commands

@@ -3,8 +3,8 @@
 
 export TESTDATA=$REPOSITORY/tests/docs/testdata
 export PATH=$REPOSITORY/bin:$TESTDATA/bin:$REPOSITORY/.cache/docs/python/bin:$PATH:/usr/sbin
-export PYTHONPATH=$REPOSITORY/sdk/python/src PYTHONPYCACHEPREFIX=$REPOSITORY/.cache/docs/pycache
-export PIP_NO_INDEX=1 PIP_FIND_LINKS=$REPOSITORY/.cache/docs/wheels npm_config_offline=true
+export PIP_NO_INDEX=1 PIP_FIND_LINKS=$REPOSITORY/.cache/docs/wheels
+export npm_config_offline=true npm_config_cache=$REPOSITORY/.cache/docs/npm
 export CGO_ENABLED=0 GOFLAGS=-trimpath # as in `make build`, so that Go finds the packages in its cache
 unset "${!SEMSERVER_@}" "${!SEMCTL_@}" {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
 unset ARGS MAKEFLAGS MAKELEVEL # of `make test-docs`, which a page's own make must not inherit
