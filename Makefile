@@ -94,9 +94,9 @@ test-console: build redis internal/httpapi/console/node_modules tests/console/no
 	cd internal/httpapi/console && npm run -s format -- --check && npm run -s build -- --check
 	node --test --test-concurrency=2 --test-reporter=spec tests/console/*.test.js
 
-# The pages mostly wait for jobs and timeouts, so all run at once.
+# The pages mostly wait for jobs and timeouts, so many run at once.
 .PHONY: test-docs
-test-docs: build redis sdk/typescript/node_modules ## Run the commands and the code of the README, the guides and the command reference (Linux; ARGS='-run /migrate')
+test-docs: build redis ## Run the commands and the code of the documentation (Linux; ARGS='-run /migrate')
 	tests/docs/setup
 	$(GO) test -tags docs -count=1 -parallel 16 ./tests/docs $(ARGS)
 

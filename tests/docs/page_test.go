@@ -23,9 +23,6 @@ var testedElsewhere = []string{
 	"docs/reference/semctl-reference.md", // generated from the help of semctl
 }
 
-// notRunYet are the pages whose blocks still need directives.
-var notRunYet = []string{}
-
 // page is a Markdown file.
 type page struct {
 	path   string // from the repository's root
@@ -127,7 +124,7 @@ func readPages(t *testing.T) []page {
 
 	var pages []page
 	for _, path := range slices.Compact(paths) {
-		if slices.Contains(testedElsewhere, path) || slices.Contains(notRunYet, path) {
+		if slices.Contains(testedElsewhere, path) {
 			continue
 		}
 		blocks, err := parseBlocks(readFile(t, root+path))
