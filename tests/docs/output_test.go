@@ -32,6 +32,9 @@ func splitSession(text, prompt string) []exchange {
 var (
 	trailingComment = regexp.MustCompile(`(?m)[^\s] {2,}# .*$`)
 	fencingToken    = regexp.MustCompile(`\b1\d{15}\b`)
+
+	// timestamp matches Unix milliseconds, and RFC 3339 with or without its separators.
+	timestamp = regexp.MustCompile(`\b1\d{12}\b|\b\d{4}-?\d\d-?\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)`)
 )
 
 // withoutComments removes the comments that a page has added to the ends of lines.
@@ -57,10 +60,11 @@ func wholeWords(words []string) string {
 }
 
 // matchOutput compares a command's output with that on the page. It turns the shown text into a regular expression, in
-// which "...", fencing tokens and the varying words are wildcards. It returns the real value of each shown token.
+// which "...", fencing tokens, timestamps and the varying words are wildcards. It returns the real value of each
+// shown token.
 func matchOutput(shown, got string, varying []string) (tokens map[string]string, ok bool) {
 	shown = oneLine(withoutComments(shown))
-	placeholder := ` ?\.\.\. ?|` + fencingToken.String()
+	placeholder := ` ?\.\.\. ?|` + fencingToken.String() + "|" + timestamp.String()
 	if len(varying) > 0 {
 		placeholder += "|" + wholeWords(varying)
 	}
@@ -77,6 +81,8 @@ func matchOutput(shown, got string, varying []string) (tokens map[string]string,
 		case fencingToken.MatchString(word):
 			pattern += `(\d{16})`
 			shownTokens = append(shownTokens, word)
+		case timestamp.MatchString(word):
+			pattern += `(?:` + timestamp.String() + `)`
 		default:
 			pattern += `[^ ]+`
 		}
@@ -107,6 +113,11 @@ func TestMatchOutput(t *testing.T) {
 		{"a\n...\nd", "a\nb\nc", false},
 		{"token 1797492548241960", "token 1800000000000000", true},
 		{"token 1797492548241960", "token 0", false},
+		{`{"time_ms":1798276400000}`, `{"time_ms":1800000000001}`, true},
+		{`{"time_ms":1798276400000}`, `{"time_ms":0}`, false},
+		{"time=2026-12-25T09:10:52.562Z", "time=2027-01-02T03:04:05.678+01:00", true},
+		{"20261226T085348Z.backup", "20270102T030405Z.backup", true},
+		{"20261226T085348Z.backup", "latest.backup", false},
 		{"waited 2s of 12s", "waited 350ms of 12s", true},
 		{"waited 2s of 12s", "waited 2s of 13s", false},
 	} {

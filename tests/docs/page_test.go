@@ -1,7 +1,6 @@
 package docs
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -9,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/semserver/semserver/tests/internal/docpage"
 )
 
 const root = "../../" // of the repository
@@ -26,7 +27,7 @@ var testedElsewhere = []string{
 // page is a Markdown file.
 type page struct {
 	path   string // from the repository's root
-	blocks []block
+	blocks []docpage.Block
 }
 
 // name is the name of the page's test: that of its file, or for a README that of its folder.
@@ -35,83 +36,8 @@ func (p page) name() string {
 	return strings.TrimSuffix(filepath.Base(path), ".md")
 }
 
-// block is a code block, or the command of a "run" directive.
-type block struct {
-	line       int    // in the file, from 1
-	language   string // "sh" for all shell commands and sessions
-	text       string
-	directives map[string]string // maps the name of each directive to its argument
-}
-
-func (b block) has(directive string) bool {
-	_, ok := b.directives[directive]
-	return ok
-}
-
-var (
-	directiveLine  = regexp.MustCompile(`^ *<!-- test: (\S+) *(.*?) *-->$`)
-	fenceLine      = regexp.MustCompile("^( *)```(\\w*)")
-	directiveNames = []string{"varies", "retry", "exits", "prints", "output", "then", "serves", "file", "compile", "covered", "skip"}
-)
-
-// parseBlocks returns the blocks of a Markdown text, in order.
-func parseBlocks(text string) ([]block, error) {
-	var blocks []block
-	pending := map[string]string{} // directives for the next block
-	lines := strings.Split(text, "\n")
-
-	add := func(start int, language string, body []string, indent string) {
-		var text strings.Builder
-		for _, line := range body {
-			text.WriteString(strings.TrimPrefix(line, indent) + "\n")
-		}
-		if slices.Contains([]string{"", "bash", "console"}, language) {
-			language = "sh"
-		}
-		blocks = append(blocks, block{line: start + 1, language: language, text: text.String(), directives: pending})
-		pending = map[string]string{}
-	}
-
-	for i := 0; i < len(lines); i++ {
-		line := lines[i]
-		directive := directiveLine.FindStringSubmatch(line)
-		fence := fenceLine.FindStringSubmatch(line)
-		switch {
-		case directive != nil && directive[1] == "run":
-			blocks = append(blocks, block{line: i + 1, language: "sh", text: directive[2] + "\n"})
-
-		case directive != nil && slices.Contains(directiveNames, directive[1]):
-			pending[directive[1]] = directive[2]
-
-		case strings.Contains(line, "<!-- test"):
-			return nil, fmt.Errorf("line %d: invalid directive; see tests/docs/doc.go", i+1)
-
-		case fence != nil:
-			length := slices.Index(lines[i+1:], fence[1]+"```")
-			if length < 0 {
-				return nil, fmt.Errorf("line %d: the block does not end", i+1)
-			}
-			add(i, fence[2], lines[i+1:i+1+length], fence[1])
-			i += length + 1
-
-		// An indented block.
-		case strings.HasPrefix(line, "    ") && i > 0 && lines[i-1] == "":
-			end := i
-			for end < len(lines) && (lines[end] == "" || strings.HasPrefix(lines[end], "    ")) {
-				end++
-			}
-			add(i, "sh", lines[i:end], "    ")
-			i = end - 1
-
-		case line != "" && len(pending) > 0:
-			return nil, fmt.Errorf("line %d: a block must follow the directives above", i+1)
-		}
-	}
-	return blocks, nil
-}
-
-// pageLink matches a link to a whole page.
-var pageLink = regexp.MustCompile(`\]\(([^)#]+\.md)\)`)
+// pageLink matches a link to a page, or to one of its sections.
+var pageLink = regexp.MustCompile(`\]\(([^)#:]+\.md)[)#]`)
 
 // readPages parses the pages of the index that have blocks, except for those that are tested elsewhere.
 func readPages(t *testing.T) []page {
@@ -127,10 +53,7 @@ func readPages(t *testing.T) []page {
 		if slices.Contains(testedElsewhere, path) {
 			continue
 		}
-		blocks, err := parseBlocks(readFile(t, root+path))
-		if err != nil {
-			t.Fatalf("%s: %v", path, err)
-		}
+		blocks := docpage.Read(t, root+path)
 		if len(blocks) > 0 {
 			pages = append(pages, page{path: path, blocks: blocks})
 		}
@@ -191,20 +114,38 @@ func TestNoBlockIsForgotten(t *testing.T) {
 
 	for _, p := range readPages(t) {
 		for _, b := range p.blocks {
-			switch {
-			case b.has("covered"):
-				if !strings.Contains(tests.String(), "\nfunc "+b.directives["covered"]+"(") {
-					t.Errorf("%s:%d: there is no test %q", p.path, b.line, b.directives["covered"])
+			switch b.Kind {
+			case docpage.Covered:
+				if test := b.Directives["covered"]; !strings.Contains(tests.String(), "\nfunc "+test+"(") {
+					t.Errorf("%s:%d: there is no test %q", p.path, b.Line, test)
 				}
-			case b.has("skip"):
-				if b.directives["skip"] == "" {
-					t.Errorf("%s:%d: give a reason for skipping the block", p.path, b.line)
-				}
-			case b.language != "sh" && !b.has("file") && !b.has("output"):
-				if _, err := os.Stat("testdata/bin/run-" + b.language); err != nil {
-					t.Errorf("%s:%d: nothing runs this %s block; see tests/docs/doc.go", p.path, b.line, b.language)
+			case docpage.Program, docpage.Serves, docpage.Compile:
+				if _, err := os.Stat("testdata/bin/run-" + b.Language); err != nil && b.Language != "sh" {
+					t.Errorf("%s:%d: nothing runs this %s block; see tests/docs/doc.go", p.path, b.Line, b.Language)
 				}
 			}
+		}
+	}
+}
+
+// TestEachScriptHasOnePage finds the files that a renamed page has left behind, and pages that would share one.
+func TestEachScriptHasOnePage(t *testing.T) {
+	paths := map[string]string{} // by name
+	for _, p := range readPages(t) {
+		if other, ok := paths[p.name()]; ok {
+			t.Errorf("%s and %s have the same name, %q", other, p.path, p.name())
+		}
+		paths[p.name()] = p.path
+	}
+
+	scripts, err := os.ReadDir("testdata/pages")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, script := range scripts {
+		name := strings.TrimSuffix(script.Name(), filepath.Ext(script.Name()))
+		if paths[name] == "" {
+			t.Errorf("testdata/pages/%s: no page has the name %q", script.Name(), name)
 		}
 	}
 }

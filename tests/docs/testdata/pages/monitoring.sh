@@ -1,0 +1,49 @@
+# shellcheck shell=bash
+# Functions for the directives of docs/operation/monitoring.md.
+
+# start_scraped_cluster FILE starts a cluster with the semaphore "llm", and Prometheus with the scrape configuration in
+# that file and our alerts. Prometheus scrapes each second, and finds its password in this directory.
+start_scraped_cluster() {
+  new_password semserver-password
+  start_cluster --metrics-password-file semserver-password
+  cluster_semctl create llm 9 --budget 1000/1m
+  {
+    echo 'global: {scrape_interval: 1s}'
+    echo 'rule_files: [deploy/prometheus/alerts.yaml]'
+    sed 's|/etc/prometheus/||' "$1"
+  } >prometheus.yaml
+  serve 9090 prometheus --config.file prometheus.yaml --storage.tsdb.path "$SCRATCH/prometheus"
+}
+
+cluster_semctl() { semctl "$@" --addr 10.0.0.1 --password-file password; }
+
+# has_result QUERY succeeds if Prometheus finds a series for the query.
+has_result() { promtool query instant http://localhost:9090 "$1" | matches '=>'; }
+
+# check_budget_query FILE spends some of the budget, and waits until the query in that file shows it.
+check_budget_query() {
+  cluster_semctl acquire llm --cost 50
+  await has_result "$(<"$1") > 0"
+  stop 9090
+}
+
+check_that_only_matching_names_have_metrics() {
+  semctl create other 1
+  semctl create llm:a 1
+  semctl create deploy 1
+  await has_metrics 'deploy llm:a'
+}
+
+# has_metrics NAMES succeeds if exactly these semaphores have metrics, in alphabetical order.
+has_metrics() {
+  curl localhost:7362/metrics | grep ^semserver_semaphore_capacity | cut -d'"' -f2 | sort | xargs | matches "^$1\$"
+}
+
+# record_history creates a semaphore, lets a lease expire, and resizes it.
+record_history() {
+  start_server --history-interval 1s
+  semctl create exports 1
+  semctl acquire exports --holder job-1 --label nightly --lease 2s
+  semctl acquire exports --wait 1m --lease 1h # returns when the first lease has expired
+  semctl resize exports 2
+}

@@ -1,0 +1,56 @@
+# shellcheck shell=bash
+# Functions for the directives of docs/reference/semctl.md.
+
+# queue_behind_spent_budget starts a job that is third in the queue of "llm". The job prints to progress.log.
+queue_behind_spent_budget() {
+  start_server
+  semctl create llm 100 --budget 600/24h --budget-burst 600
+  semctl acquire llm --cost 600
+  semctl acquire llm --cost 100 --wait 5m &
+  semctl acquire llm --cost 100 --wait 5m &
+  await has_field llm waiters 2
+  semctl run --sem llm --wait 5m -- true 2>progress.log &
+}
+
+# start_server_with_a_waiter starts a server on which "jobs" has two holders and one waiter.
+start_server_with_a_waiter() {
+  start_server
+  semctl create jobs 2
+  semctl acquire jobs --lease 1h
+  semctl acquire jobs --lease 1h
+  semctl acquire jobs --wait 5m &
+}
+
+# start_top runs `semctl top` in a terminal, for a cluster on which 121 clients want the 8 permits of "cache-loader".
+start_top() {
+  start_cluster
+
+  # Only for this function. The page itself shows how to set them.
+  local -x SEMSERVER_ADDR=10.0.0.1 SEMSERVER_PASSWORD_FILE=password
+  semctl node transfer node-1
+  semctl acquire deploy --capacity 2 --lease 1h
+
+  # The shell keeps the connections open, which is much cheaper than 121 processes.
+  local connection
+  for _ in {1..121}; do
+    exec {connection}<>/dev/tcp/10.0.0.1/7360
+    printf '%s\r\n' "AUTH $(<password)" 'SEM.ACQUIRE cache-loader CAPACITY 8 LEASE 600000 WAIT 300000' >&"$connection"
+  done
+
+  LC_ALL=C.UTF-8 tmux -S tmux.socket new-session -d -x 90 semctl top
+}
+
+screen_of_top() { tmux -u -S tmux.socket capture-pane -p; }
+
+stop_top() { tmux -S tmux.socket kill-server; }
+
+# shorten_benchmarks makes each `semctl bench` of the page end within a second.
+shorten_benchmarks() {
+  # shellcheck disable=SC2317,SC2329 # the page calls it
+  semctl() {
+    if [ "$1" = bench ]; then
+      set -- "$@" --warmup 0s --for 300ms
+    fi
+    command semctl "$@"
+  }
+}
