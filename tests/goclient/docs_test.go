@@ -4,12 +4,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/semservertest"
+	"github.com/semserver/semserver/tests/internal/docpage"
 )
 
 // TestQuickStart runs the program and the commands at the top of docs/reference/client.md.
@@ -18,14 +18,9 @@ func TestQuickStart(t *testing.T) {
 	t.Parallel()
 	root, err := filepath.Abs("../..")
 	wantErr(t, err, nil)
-	page, err := os.ReadFile(filepath.Join(root, "docs/reference/client.md"))
-	wantErr(t, err, nil)
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```\n.*?\n\n(    .*?)\n\n").FindStringSubmatch(string(page))
-	if blocks == nil {
-		t.Fatal("the page has no Go block that is followed by commands")
-	}
-	program := strings.Replace(blocks[1], client.DefaultAddr, semservertest.Start(t), 1)
-	commands := blocks[2]
+	blocks := docpage.CoveredBlocks(t, filepath.Join(root, "docs/reference/client.md"), 2)
+	program := strings.Replace(blocks[0], client.DefaultAddr, semservertest.Start(t), 1)
+	commands := blocks[1]
 
 	// The page expects the new directory next to the clone.
 	dir := filepath.Join(t.TempDir(), "loader")
