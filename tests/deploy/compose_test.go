@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/semserver/semserver/tests/internal/docpage"
 )
 
 // composeProject has the fields that the test reads from the output of `docker compose config`.
@@ -53,8 +55,9 @@ func TestComposeFileFormsCluster(t *testing.T) {
 		}},
 	})
 
-	block := coveredBlocks(t, "../../docs/operation/install.md", 1)[0]
-	if nodes := paste(t, workstation{dir: clone, standIns: standIns}, block); !strings.Contains(nodes, "node1") {
+	block := docpage.CoveredBlocks(t, "../../docs/operation/install.md", 1)[0]
+	nodes := paste(t, workstation{dir: clone, standIns: standIns}, block)
+	if !strings.Contains(nodes, "node1") {
 		t.Errorf("got\n%swant the list of nodes", nodes)
 	}
 	wantSharedLimit(t, addrs, strings.TrimSpace(readFile(project.Secrets["password"].File)))
@@ -87,9 +90,9 @@ func (p composeProject) up(t *testing.T, containers map[string]*container) error
 	}
 
 	for name, service := range p.Services {
-		check := service.Healthcheck.Test
-		err := waitUntil(name+" is healthy", func() bool { return containers[name].command(check[1], check[2:]...).Run() == nil })
-		if err != nil {
+		check := service.Healthcheck.Test[1:] // without "CMD"
+		healthy := func() bool { return containers[name].command(check[0], check[1:]...).Run() == nil }
+		if err := waitUntil(name+" is healthy", healthy); err != nil {
 			return err
 		}
 	}

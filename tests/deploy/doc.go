@@ -5,17 +5,18 @@
 // address. The tests use private Linux namespaces, so they do not change the machine's network.
 //
 // A drill reads the commands of a runbook from docs/operation/runbooks.md, and runs them in a shell while clients work
-// through one address. In that shell, docker, kubectl, helm, systemctl and journalctl are stand-ins that call back into the
-// test. They know only the commands that the pages use.
+// through one address. In that shell, docker, kubectl, helm, systemctl and journalctl are stand-ins that call back
+// into the test. They know only the commands that the pages use.
 //
-//	runbooks_test.go    the drills
-//	pages_test.go       follows docs/operation/kubernetes.md in the same way
-//	load_test.go        their clients, and the address in front of the nodes
-//	shell_test.go       reads the runbooks, and connects the stand-ins
-//	kubernetes_test.go  imitates the StatefulSet controller and the kubelet
-//	kubectl_test.go     the stand-ins for docker, kubectl and helm
-//	systemd_test.go     imitates machines with our package, and their stand-ins
-//	daemon_test.go      restarts and probes a server, for both
+//	runbooks_test.go         the drills
+//	kubernetes_page_test.go  follows docs/operation/kubernetes.md in the same way
+//	compose_test.go          follows the part of docs/operation/install.md about Compose, with its stand-in for docker
+//	load_test.go             the clients of the drills, and the address in front of the nodes
+//	shell_test.go            reads the runbooks, and connects the stand-ins
+//	kubernetes_test.go       imitates the StatefulSet controller and the kubelet
+//	kubectl_test.go          the stand-ins for kubectl and helm, and for building an image with docker
+//	systemd_test.go          imitates machines with our package, and their stand-ins
+//	daemon_test.go           restarts and probes a server, for both
 //
 // The scripts test what a release contains. `make test-release` and `make test-image` run them.
 //

@@ -255,3 +255,8 @@ func (k *kubernetes) get(p *pod, e endpoint) (string, error) {
 	}
 	return string(body), err
 }
+
+func TestExampleManifestsMatchTheSchemas(t *testing.T) {
+	t.Parallel()
+	run(t, exec.Command("sh", "-c", "kubernetes-validate --strict ../../examples/kubernetes/*.yaml"))
+}

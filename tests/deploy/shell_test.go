@@ -105,6 +105,16 @@ type shell interface {
 	bash(args ...string) *exec.Cmd
 }
 
+// paste runs a block of a page in a shell, and returns its output. Every command must succeed.
+func paste(t *testing.T, s shell, block string) string {
+	t.Helper()
+	stdout, err := output(s.bash("-euo", "pipefail", "-c", block))
+	if err != nil {
+		t.Fatalf("%s%v", block, err)
+	}
+	return stdout
+}
+
 // workstation is a shell outside of any container.
 type workstation struct {
 	dir      string // the working directory
@@ -159,11 +169,7 @@ func (r *runbook) next(shells ...shell) (stdout string) {
 	step := r.steps[0]
 	r.steps = r.steps[1:]
 	for _, s := range shells {
-		var err error
-		stdout, err = output(s.bash("-euo", "pipefail", "-c", r.prelude+step))
-		if err != nil {
-			r.t.Fatalf("%s%v", step, err)
-		}
+		stdout = paste(r.t, s, r.prelude+step)
 	}
 	return stdout
 }
