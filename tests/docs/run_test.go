@@ -153,7 +153,7 @@ func (s *session) runBlock(b docpage.Block) error {
 	case docpage.OutputOf:
 		return s.runAndCompare(b, exchange{command: b.Directives["output-of"] + "\n", output: b.Text}, "")
 	case docpage.Await:
-		return s.runWithoutComparing(b, "await source "+s.save(b.Text))
+		return s.runWithoutComparing(b, "condition() {\n"+b.Text+"}\nawait condition")
 	case docpage.File:
 		return s.runWithoutComparing(b, "cp "+s.save(b.Text)+" "+b.Directives["file"])
 	case docpage.Serves:
@@ -257,10 +257,11 @@ func (s *session) run(commands, status string) (string, error) {
 	return string(output), nil
 }
 
-// failedCommand names the command at which a step has ended. It is empty if none has failed.
+// failedCommand names the command at which a step has ended. It is empty if none has failed, or if a helper has
+// returned an error, which it explains in the output.
 func failedCommand(step string) string {
 	command, err := os.ReadFile(step + ".failed")
-	if err != nil {
+	if err != nil || strings.HasPrefix(string(command), "return") {
 		return ""
 	}
 	return fmt.Sprintf(", at `%s`", strings.TrimSpace(string(command)))

@@ -26,6 +26,7 @@ await() {
   local deadline=$((SECONDS + 60))
   until "$@" &>"$SCRATCH/await.out"; do
     if ((SECONDS > deadline)); then
+      echo "\"$*\" still fails after a minute:"
       cat "$SCRATCH/await.out"
       return 1
     fi
@@ -47,7 +48,10 @@ serve() {
 
   # The command may compile the program first, so wait for as long as it runs.
   until listening "$port"; do
-    kill -0 "${servers[$port]}"
+    if ! kill -0 "${servers[$port]}" 2>/dev/null; then
+      echo "\"${*:2}\" has ended without listening on port $port"
+      return 1
+    fi
     sleep 0.1
   done
   if [ "$port" = 7360 ]; then

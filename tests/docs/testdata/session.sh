@@ -59,7 +59,7 @@ must_return() {
   fi
   if ((step_status == 0)); then
     step_status=$1
-    echo "$BASH_COMMAND" >"$STEP.failed"
+    echo "$BASH_COMMAND" >"$STEP.failed" # for the message of run_test.go
   fi
   ((${#FUNCNAME[@]} > 1))
 }

@@ -69,6 +69,11 @@ class Example {
         Thread.sleep(100);
     }
 
+    /** Returns when all permits of "api" are free again. */
+    static void awaitRelease() throws Exception {
+        api.permits(5).acquire().close();
+    }
+
     /** Returns only when it is interrupted. */
     static void longCall() {
         while (!Thread.interrupted()) {
