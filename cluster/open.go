@@ -140,6 +140,7 @@ func (n *Node) servePeers() closableTransport {
 		Dial:        n.membership.DialRaft,
 		Observe:     n.membership.Observe,
 		LimitCommit: n.store.LimitCommit,
+		Replicates:  n.membership.Replicates,
 		Logger:      raftLogger(n.cfg.Logger),
 	})
 	n.network.Serve(transport.Handler{

@@ -71,3 +71,12 @@ func (m *Manager) dial(ctx context.Context, purpose transport.Purpose, id, addre
 func (m *Manager) Observe(id raft.ServerID, address raft.ServerAddress, err error) {
 	m.health.observe(string(id), plainAddress(string(address)), err)
 }
+
+// Replicates reports whether this node leads in the given term, and has id as a member. See [transport.RaftConfig].
+func (m *Manager) Replicates(id raft.ServerID, term uint64) bool {
+	if !m.self.started.Load() {
+		return false
+	}
+	r := m.self.raft
+	return r.State() == raft.Leader && r.CurrentTerm() == term && m.self.isMember(string(id))
+}

@@ -53,3 +53,26 @@ func TestWipedNodeDoesNotVoteUnderOldID(t *testing.T) {
 		s.waitCluster(n...)
 	})
 }
+
+// A rolling restart stops the next node as soon as the previous one is back. The leader then needs that one for
+// every commit, so it must not still be pausing its replication because of the outage.
+func TestReturningNodeReceivesEntriesAtOnce(t *testing.T) {
+	for _, outage := range []time.Duration{6 * time.Second, 12 * time.Second, 25 * time.Second} {
+		t.Run(outage.String(), func(t *testing.T) {
+			simulate(t, func(s *sim) {
+				n := s.newCluster(3)
+				s.stop(n[1])
+				time.Sleep(outage)
+				s.start(n[1])
+				time.Sleep(time.Second)
+				s.stop(n[2])
+
+				start := time.Now()
+				s.must(n[0].self.raft.Barrier(0).Error())
+				if took := time.Since(start); took > 100*time.Millisecond {
+					t.Errorf("the commit took %v, want at most 100ms", took)
+				}
+			})
+		})
+	}
+}

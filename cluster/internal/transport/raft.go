@@ -19,6 +19,8 @@ const (
 	raftTimeout = 2 * time.Second
 	// raftPoolSize is the number of idle connections that are kept per peer.
 	raftPoolSize = 3
+	// returnPollInterval is how often awaitReturn checks whether it can stop waiting.
+	returnPollInterval = 20 * time.Millisecond
 )
 
 // RaftConfig connects a RaftTransport with its node. The functions are called concurrently.
@@ -33,7 +35,10 @@ type RaftConfig struct {
 	// background (see package storage), so Raft can count an entry as committed before it is on the leader's disk.
 	// LimitCommit hides such entries from the followers.
 	LimitCommit func(index uint64) uint64
-	Logger      hclog.Logger
+	// Replicates reports whether this node leads in the given term, and has id as a member. It must return false
+	// once Raft begins to shut down.
+	Replicates func(id raft.ServerID, term uint64) bool
+	Logger     hclog.Logger
 }
 
 // RaftTransport is raft.NetworkTransport on the connections of a Network.
@@ -86,11 +91,36 @@ func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAd
 
 // AppendEntries implements raft.Transport.
 func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	args = WithSafeCommit(args, t.cfg.LimitCommit)
-	t.stale.skipCheck(id, args) // changes only the copy
-	err := t.NetworkTransport.AppendEntries(id, withID(id, at), args, resp)
+	safe := WithSafeCommit(args, t.cfg.LimitCommit)
+	t.stale.skipCheck(id, safe) // changes only the copy
+	err := t.NetworkTransport.AppendEntries(id, withID(id, at), safe, resp)
 	t.cfg.Observe(id, at, err)
+
+	if err == nil {
+		t.stream.down.Delete(id) // a pooled connection can work although a new one has failed
+	} else if !isHeartbeat(args) {
+		t.awaitReturn(id, args.Term)
+	}
 	return err
+}
+
+// awaitReturn blocks while a follower cannot be dialed and Raft still replicates to it. Raft's heartbeats keep dialing.
+//
+// hashicorp/raft 1.7.3 doubles its pause after each failure to replicate, up to 10 seconds, and does not end the pause
+// when the follower returns. If a rolling restart stopped the next node in that time, the cluster could commit nothing.
+// With this wait, an outage of any length counts as one failure.
+//
+// It does not wait for a follower that accepts connections and then fails. That one could be chosen for a leadership
+// transfer, during which Raft rejects all writes and waits for the caller of this function.
+func (t *RaftTransport) awaitReturn(id raft.ServerID, term uint64) {
+	for t.stream.isDown(id) && t.cfg.Replicates(id, term) {
+		time.Sleep(returnPollInterval)
+	}
+}
+
+// isHeartbeat reports whether a request comes from Raft's heartbeat goroutine, which sends nothing about the log.
+func isHeartbeat(args *raft.AppendEntriesRequest) bool {
+	return args.PrevLogEntry == 0 && len(args.Entries) == 0
 }
 
 // RequestVote implements raft.Transport.
@@ -160,6 +190,12 @@ type streamLayer struct {
 	accepted  chan net.Conn // from RaftTransport.Handle to Accept
 	closed    chan struct{}
 	closeOnce sync.Once
+	down      sync.Map // the raft.ServerID of each node whose latest dial failed, and that has not answered since
+}
+
+func (s *streamLayer) isDown(id raft.ServerID) bool {
+	_, down := s.down.Load(id)
+	return down
 }
 
 func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
@@ -168,8 +204,10 @@ func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 	id, address, _ := strings.Cut(string(target), "@") // see withID
 	c, err := s.cfg.Dial(ctx, id, address)
 	if err != nil {
+		s.down.Store(raft.ServerID(id), struct{}{})
 		return nil, err
 	}
+	s.down.Delete(raft.ServerID(id))
 	return eofConn{c}, nil
 }
 
