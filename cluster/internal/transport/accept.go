@@ -18,6 +18,10 @@ const (
 	drainBytes   = 16 << 10
 )
 
+// wrongPortReply is the answer to anything that is not a peer, as an error of the Redis protocol. That is most likely a
+// client with the wrong port. Without an answer, it would see an outage, and might start its work without a permit.
+const wrongPortReply = "-DENIED this port is for other nodes (--peer-listen); clients use the port of --listen, by default 7360\r\n"
+
 var errEvicted = errors.New("too many unauthenticated connections")
 
 // Serve accepts connections in the background until Close. Call it once, before the first Dial.
@@ -72,6 +76,9 @@ func (n *Network) handleConn(c *conn) {
 	purpose, peer, err := n.serverHandshake(c)
 	if err != nil {
 		n.logRejection(c, err)
+		if errors.Is(err, errProtocol) {
+			_, _ = io.WriteString(c, wrongPortReply) // the connection is closed either way
+		}
 		drain(c.socket)
 		_ = c.Close()
 		return
@@ -90,7 +97,7 @@ func (n *Network) serverHandshake(c *conn) (Purpose, Peer, error) {
 	}
 
 	purpose, peer, err := readHello(c)
-	if isDisconnect(err) {
+	if isDisconnect(err) || errors.Is(err, errProtocol) { // nobody is there who could read a rejection
 		return 0, Peer{}, err
 	}
 	if err != nil {

@@ -129,7 +129,9 @@ func TestOtherProtocolsAreRejected(t *testing.T) {
 				if _, err := c.Write([]byte(words)); err != nil {
 					t.Fatal(err)
 				}
-				awaitClose(t, c)
+				if reply := awaitClose(t, c); reply != wrongPortReply {
+					t.Errorf("got %q, want %q", reply, wrongPortReply)
+				}
 				n.log.await(t, "not a peer: it speaks another protocol")
 			})
 		}
