@@ -139,6 +139,13 @@ func TestLoginFromEnvironment(t *testing.T) {
 	})
 }
 
+// The clients can get the password before the servers require it, so that introducing one causes no outage.
+func TestPasswordBeforeServerHasOne(t *testing.T) {
+	runAlone(t, setup{modes: "one"}, func(f *fixture) {
+		f.client("password="+password).hold("s", "capacity=1").finish()
+	})
+}
+
 // A missing password is usually a secret that was not mounted. The constructor reports it, before any request.
 func TestUsernameRequiresPassword(t *testing.T) {
 	runAlone(t, setup{modes: "one"}, func(f *fixture) {
@@ -239,6 +246,12 @@ func TestWrongPortNeverFailsOpen(t *testing.T) {
 		for _, addr := range []string{f.impostor("HTTP/1.1 400 Bad Request"), redisd.Run(f).Addr} {
 			wantMisconfigured(f.client("addrs="+addr), addr)
 		}
+	})
+}
+
+func TestPeerPortNeverFailsOpen(t *testing.T) {
+	runAlone(t, setup{modes: "three"}, func(f *fixture) {
+		wantMisconfigured(f.client("addrs="+f.nodes[0].Peer), "this port is for other nodes")
 	})
 }
 

@@ -37,7 +37,8 @@ export class Login {
 
   /** Returns the AUTH command. Throws if the password file cannot be read. */
   command(): Command {
-    return this.#username ? ["AUTH", this.#username, this.#password()] : ["AUTH", this.#password()];
+    // A server that has no password yet accepts AUTH only with a user.
+    return ["AUTH", this.#username || "default", this.#password()];
   }
 }
 

@@ -56,7 +56,7 @@ test("the login comes from the URL, the options or the environment", () => {
   const env = { SEMSERVER_USER: "env", SEMSERVER_PASSWORD: "3", SEMSERVER_PASSWORD_FILE: "" };
   const auth = (options: ClientOptions) => parseAddresses(options, env)[0]?.login?.command();
   assert.deepEqual(auth({ addresses: "redis://url:%2C1@a", password: "2" }), ["AUTH", "url", ",1"]);
-  assert.deepEqual(auth({ password: "2" }), ["AUTH", "2"]);
+  assert.deepEqual(auth({ password: "2" }), ["AUTH", "default", "2"]);
   assert.deepEqual(auth({}), ["AUTH", "env", "3"]);
   assert.throws(() => parseAddresses({}, { ...env, SEMSERVER_PASSWORD_FILE: "file" }), /not both/);
 });
@@ -70,5 +70,5 @@ test("a password file is checked at once, and read for each login", (t) => {
   writeFileSync(passwordFile, "old\n");
   const [address] = parseAddresses({ passwordFile }, {});
   writeFileSync(passwordFile, "new\r\nsecond line\n");
-  assert.deepEqual(address?.login?.command(), ["AUTH", "new"]);
+  assert.deepEqual(address?.login?.command(), ["AUTH", "default", "new"]);
 });

@@ -144,9 +144,8 @@ class Server:
     def _auth_command(self) -> Command | None:
         if self._login is None:
             return None
-        if self._login.username:
-            return ("AUTH", self._login.username, self._login.password)
-        return ("AUTH", self._login.password)
+        # A server that has no password yet accepts AUTH only with a user.
+        return ("AUTH", self._login.username or "default", self._login.password)
 
 
 def most_telling(errors: Iterable[SemserverError]) -> SemserverError:

@@ -66,10 +66,13 @@ final class Login {
         return new Login(user, null, passwordFile);
     }
 
-    /** Returns the AUTH command. It reads the password file each time, so that the password can be rotated. */
+    /**
+     * Returns the AUTH command. It reads the password file each time, so that the password can be rotated. It always
+     * names the user, because a server that has no password yet accepts only that form.
+     */
     List<String> command() throws Failure {
         String secret = passwordFile == null ? password : readPassword(passwordFile);
-        return user.isEmpty() ? List.of("AUTH", secret) : List.of("AUTH", user, secret);
+        return List.of("AUTH", user.isEmpty() ? "default" : user, secret);
     }
 
     private static String readPassword(Path file) throws Failure {

@@ -22,7 +22,7 @@ class AddressTest {
     @Test
     void loginIsPercentDecoded() throws Failure {
         assertEquals(List.of("AUTH", "a@b", "1+1,%"), authOf("redis://a%40b:1+1%2C%25@host"));
-        assertEquals(List.of("AUTH", "a:b"), authOf("redis://:a:b@host/0"));
+        assertEquals(List.of("AUTH", "default", "a:b"), authOf("redis://:a:b@host/0"));
     }
 
     @Test
