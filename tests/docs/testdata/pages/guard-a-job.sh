@@ -1,0 +1,18 @@
+# shellcheck shell=bash
+# Functions for the directives of docs/guides/guard-a-job.md.
+
+# check_crontab FILE runs the job of a crontab as cron would, with only the file's variables. The folder "root" stands for /.
+check_crontab() {
+  local variables job
+  mkdir -p root/etc root/usr/local/bin
+  ln -s "$(command -v semctl)" root/usr/local/bin
+  ln -s "$TESTDATA/bin/work" root/usr/local/bin/report.sh
+  new_password root/etc/semserver-password
+  readarray -t variables < <(grep = "$1" | sed "s|=/|=$PWD/root/|")
+  read -r _ _ _ _ _ _ job < <(tail -n 1 "$1") # after the schedule and the user
+
+  stop 7360
+  serve 7360 semserver --data-dir cron-data --password-file root/etc/semserver-password
+  env --ignore-environment "${variables[@]}" sh -c "$job" | matches 'working with daily-report 1/1'
+  restart_server
+}
