@@ -1,0 +1,15 @@
+# shellcheck shell=bash
+# Functions for the directives of docs/operation/security.md.
+
+# check_existing_logins FILE checks that the users in that ACL file stand in for the two password files.
+check_existing_logins() {
+  local hash
+  hash=$(printf secret | sha256sum | cut -d' ' -f1)
+  sed -i "s/HASH/$hash/" "$1"
+  chmod 600 "$1"
+  start_server --acl-file "$1"
+
+  SEMSERVER_PASSWORD=secret semctl create jobs 1
+  curl --user metrics:secret localhost:7362/metrics | matches 'semaphore="jobs"'
+  as_user metrics SEM.ACQUIRE jobs | matches NOPERM
+}
