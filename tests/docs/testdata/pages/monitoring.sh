@@ -7,11 +7,12 @@ start_scraped_cluster() {
   new_password semserver-password
   start_cluster --metrics-password-file semserver-password
   cluster_semctl create llm 9 --budget 1000/1m
+  cp deploy/prometheus/alerts.yaml .
   {
     echo 'global: {scrape_interval: 1s}'
-    echo 'rule_files: [deploy/prometheus/alerts.yaml]'
     sed 's|/etc/prometheus/||' "$1"
   } >prometheus.yaml
+  promtool check config prometheus.yaml | matches 'rules found'
   serve 9090 prometheus --config.file prometheus.yaml --storage.tsdb.path "$SCRATCH/prometheus"
 }
 
