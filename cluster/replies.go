@@ -46,7 +46,8 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 	forwardedSenders := r.followers.Applied(result.Batches)
 	r.batcher.entryApplied(term, result.Batches, forwardedSenders)
 
-	if hasBacklog(state) {
+	// Not every backlog delays the end of a wait. The first entry of a term can leave one, however small the state is.
+	if state.Overdue() {
 		r.waiters.backlogSeen()
 	}
 

@@ -158,6 +158,30 @@ func TestOverdueWaitsAreUncertainOnceTheBacklogStalls(t *testing.T) {
 	})
 }
 
+// A node that has restarted and then leads disconnects its previous process. That leaves work for the next entry.
+func TestRestartOfAnotherNodeDoesNotDelayUncertain(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(0)
+		deadline := time.Now().Add(time.Minute)
+		w := c.enqueue("a")
+		c.hold()
+		time.Sleep(time.Until(deadline) + uncertainAfter/2)
+
+		c.mu.Lock()
+		for _, process := range []uint64{1, 2} {
+			start := fsm.TermStart{Version: fsm.NewestVersion, Term: c.CurrentTerm(), Node: "other", Process: process}
+			c.commit(&fakeEntry{term: start.Term, data: fsm.EncodeTermStart(start)})
+		}
+		c.mu.Unlock()
+
+		<-semtest.Done(w)
+		if late := time.Since(deadline); late > time.Second {
+			t.Errorf("answered %v after the end of the wait, want at most 1s", late)
+		}
+		c.release()
+	})
+}
+
 func TestDeleteEndsAllWaitsOfALongQueue(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
 		c.capacity(0)
