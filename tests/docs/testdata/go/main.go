@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"net/http"
 	"os"
 	"os/exec"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"github.com/go-redsync/redsync/v4"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/client/semhttp"
 )
 
 // No block uses all imports.
@@ -22,17 +20,10 @@ var (
 	_ = errors.Is
 	_ = fmt.Println
 	_ time.Duration
-	_ semhttp.Limiter
 )
 
 // rs is for the blocks that are only compiled.
 var rs *redsync.Redsync
-
-// reports stands for a handler of the reader's service.
-var reports = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-	output, _ := exec.Command("work").Output()
-	w.Write(output)
-})
 
 func main() {
 	c, err := client.New(client.Config{})
