@@ -8,7 +8,7 @@ check_crontab() {
   ln -s "$(command -v semctl)" root/usr/local/bin
   ln -s "$TESTDATA/bin/work" root/usr/local/bin/report.sh
   new_password root/etc/semserver-password
-  readarray -t variables < <(grep = "$1" | sed "s|=/|=$PWD/root/|")
+  readarray -t variables < <(grep '=' "$1" | sed "s|=/|=$PWD/root/|")
   read -r _ _ _ _ _ _ job < <(tail -n 1 "$1") # after the schedule and the user
 
   stop 7360
