@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // Master is the name of the master in the Sentinel configuration.
@@ -62,6 +63,12 @@ func (s *Sentinels) start(t testing.TB, settings []string) error {
 		t.Cleanup(w.Kill)
 		if err := w.Start(); err != nil {
 			return err
+		}
+
+		// After a stall of 2 seconds, a Sentinel would distrust its clock and do nothing for 30 ("TILT mode").
+		// A busy machine has such stalls.
+		if _, err := w.Do("SENTINEL", "DEBUG", "tilt-trigger", time.Hour.Milliseconds()); err != nil {
+			return fmt.Errorf("turn off TILT mode: %w", err)
 		}
 	}
 	return waitFor("Sentinel discovery", s.healthy)

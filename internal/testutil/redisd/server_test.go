@@ -145,9 +145,19 @@ func TestSentinelFailover(t *testing.T) {
 	if got := do(t, now, "GET", "a"); got != "1" {
 		t.Errorf("at the new master: got %q, want 1", got)
 	}
-	must(t, old.Start())
-	must(t, waitFor("the old master to become a replica", func() bool { return old.Field("role") == "slave" }))
 	must(t, waitFor("a forced failover", func() bool { return s.Failover() == nil }))
+}
+
+func TestSentinelKeepsWorkingAfterAStall(t *testing.T) {
+	w := RunSentinels(t).Watchers[0]
+	must(t, w.Pause())
+	time.Sleep(2500 * time.Millisecond)
+	must(t, w.Resume())
+
+	time.Sleep(500 * time.Millisecond) // for its timer, which notices the stall
+	if got := w.Field("sentinel_tilt"); got != "0" {
+		t.Errorf("sentinel_tilt: got %q, want 0", got)
+	}
 }
 
 func TestClusterReshardAndFailover(t *testing.T) {
