@@ -141,7 +141,7 @@ func TestLoginFromEnvironment(t *testing.T) {
 
 // The clients can get the password before the servers require it, so that introducing one causes no outage.
 func TestPasswordBeforeServerHasOne(t *testing.T) {
-	runAlone(t, setup{modes: "one"}, func(f *fixture) {
+	run(t, commonHealthyModes, func(f *fixture) {
 		f.client("password="+password).hold("s", "capacity=1").finish()
 	})
 }
@@ -251,7 +251,10 @@ func TestWrongPortNeverFailsOpen(t *testing.T) {
 
 func TestPeerPortNeverFailsOpen(t *testing.T) {
 	runAlone(t, setup{modes: "three"}, func(f *fixture) {
-		wantMisconfigured(f.client("addrs="+f.nodes[0].Peer), "this port is for other nodes")
+		balancer := f.serve(f.listen("tcp", "127.0.0.1:0"), f.nodes[0].Peer, f.nodes[1].Peer, f.nodes[2].Peer)
+		for _, addr := range []string{f.nodes[0].Peer, balancer.Addr} {
+			wantMisconfigured(f.client("addrs="+addr), "this port is for other nodes")
+		}
 	})
 }
 
