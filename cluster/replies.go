@@ -46,9 +46,9 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 	forwardedSenders := r.followers.Applied(result.Batches)
 	r.batcher.entryApplied(term, result.Batches, forwardedSenders)
 
-	// Not every backlog delays the end of a wait. The first entry of a term can leave one, however small the state is.
-	if state.Overdue() {
-		r.waiters.backlogSeen()
+	// Only an overdue deadline can delay the end of a wait. A lost process also leaves a backlog, but must not delay UNCERTAIN.
+	if state.HasOverdueDeadline() {
+		r.waiters.overdueDeadlineSeen()
 	}
 
 	// Replies come before events, because an entry can queue a request and also end its wait.

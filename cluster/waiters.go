@@ -60,7 +60,7 @@ type waiters struct {
 	revokes   map[*timers.Timer]struct{} // scheduled by revokeLater
 	departure departure
 	closed    bool
-	// abandonNotBefore is the earliest time at which an overdue wait is abandoned; see backlogSeen.
+	// abandonNotBefore is the earliest time at which an overdue wait is abandoned; see overdueDeadlineSeen.
 	abandonNotBefore time.Duration
 	// dropped are the queues, removed by a delete or a restore, whose waiters have not all been notified, oldest first.
 	// Invariant: a call of notifyDropped is scheduled while there are any.
@@ -170,9 +170,9 @@ func (ws *waiters) uncertain(w *waiter) semaphore.Reply {
 	return semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)}
 }
 
-// backlogSeen records that an entry has left work for the next one. The cluster is making progress, and an overdue wait
-// is probably part of that backlog. So no waiter gets UNCERTAIN until the backlog is gone.
-func (ws *waiters) backlogSeen() {
+// overdueDeadlineSeen records that an entry has left an overdue deadline for the next one. The cluster is making
+// progress, and an overdue wait is probably next. So no waiter gets UNCERTAIN for another uncertainAfter.
+func (ws *waiters) overdueDeadlineSeen() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.abandonNotBefore = ws.now() + uncertainAfter
@@ -235,7 +235,7 @@ func (ws *waiters) notifyDropped() {
 		return
 	}
 	ws.notifyDroppedPage()
-	ws.abandonNotBefore = ws.now() + uncertainAfter // as in backlogSeen
+	ws.abandonNotBefore = ws.now() + uncertainAfter // as in overdueDeadlineSeen
 	if len(ws.dropped) > 0 {
 		ws.timers.AfterFunc(0, ws.notifyDropped)
 	}

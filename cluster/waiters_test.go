@@ -167,6 +167,7 @@ func TestRestartOfAnotherNodeDoesNotDelayUncertain(t *testing.T) {
 		c.hold()
 		time.Sleep(time.Until(deadline) + uncertainAfter/2)
 
+		// Process 2 replaces process 1 of the other node.
 		c.mu.Lock()
 		for _, process := range []uint64{1, 2} {
 			start := fsm.TermStart{Version: fsm.NewestVersion, Term: c.CurrentTerm(), Node: "other", Process: process}
@@ -174,7 +175,9 @@ func TestRestartOfAnotherNodeDoesNotDelayUncertain(t *testing.T) {
 		}
 		c.mu.Unlock()
 
-		<-semtest.Done(w)
+		if got := <-semtest.Done(w); !errors.Is(got.Err, semaphore.Uncertain("")) {
+			t.Errorf("got %v, want UNCERTAIN", got.Err)
+		}
 		if late := time.Since(deadline); late > time.Second {
 			t.Errorf("answered %v after the end of the wait, want at most 1s", late)
 		}

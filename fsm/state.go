@@ -93,8 +93,8 @@ func (s *State) NextDeadline() (Time, bool) {
 	return s.onClusterClock(next), true
 }
 
-// Overdue reports whether the backlog includes a deadline of a semaphore, such as the end of a wait.
-func (s *State) Overdue() bool { return len(s.due) > 0 && s.due[0].next <= s.now }
+// HasOverdueDeadline reports whether the backlog includes a deadline of a semaphore, such as the end of a wait.
+func (s *State) HasOverdueDeadline() bool { return len(s.due) > 0 && s.due[0].next <= s.now }
 
 // Stats returns the totals in constant time.
 func (s *State) Stats() Stats { return s.stats }
