@@ -72,8 +72,8 @@ func (m *Manager) Observe(id raft.ServerID, address raft.ServerAddress, err erro
 	m.health.observe(string(id), plainAddress(string(address)), err)
 }
 
-// Replicates reports whether this node leads in the given term, and has id as a member. See [transport.RaftConfig].
-func (m *Manager) Replicates(id raft.ServerID, term uint64) bool {
+// IsReplicatingTo reports whether this node leads in the given term, and has id as a member. See [transport.RaftConfig].
+func (m *Manager) IsReplicatingTo(id raft.ServerID, term uint64) bool {
 	if !m.self.started.Load() {
 		return false
 	}

@@ -97,8 +97,11 @@ func (n *Network) serverHandshake(c *conn) (Purpose, Peer, error) {
 	}
 
 	purpose, peer, err := readHello(c)
-	if isDisconnect(err) || errors.Is(err, errProtocol) { // nobody is there who could read a rejection
+	if isDisconnect(err) {
 		return 0, Peer{}, err
+	}
+	if errors.Is(err, errProtocol) {
+		return 0, Peer{}, err // only a peer could read our rejection, so handleConn sends wrongPortReply
 	}
 	if err != nil {
 		return 0, Peer{}, reject(c, explain(err, n.creds))

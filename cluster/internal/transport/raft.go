@@ -35,10 +35,10 @@ type RaftConfig struct {
 	// background (see package storage), so Raft can count an entry as committed before it is on the leader's disk.
 	// LimitCommit hides such entries from the followers.
 	LimitCommit func(index uint64) uint64
-	// Replicates reports whether this node leads in the given term, and has id as a member. It must return false
-	// once Raft begins to shut down.
-	Replicates func(id raft.ServerID, term uint64) bool
-	Logger     hclog.Logger
+	// IsReplicatingTo reports whether this node leads in the given term, and has id as a member. It must return
+	// false once Raft begins to shut down.
+	IsReplicatingTo func(id raft.ServerID, term uint64) bool
+	Logger          hclog.Logger
 }
 
 // RaftTransport is raft.NetworkTransport on the connections of a Network.
@@ -104,16 +104,17 @@ func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, a
 	return err
 }
 
-// awaitReturn blocks while a follower cannot be dialed and Raft still replicates to it. Raft's heartbeats keep dialing.
+// awaitReturn blocks while a follower cannot be dialed and Raft still replicates to it. The heartbeats must not
+// call it, because they notice the return.
 //
 // hashicorp/raft 1.7.3 doubles its pause after each failure to replicate, up to 10 seconds, and does not end the pause
 // when the follower returns. If a rolling restart stopped the next node in that time, the cluster could commit nothing.
 // With this wait, an outage of any length counts as one failure.
 //
-// It does not wait for a follower that accepts connections and then fails. That one could be chosen for a leadership
-// transfer, during which Raft rejects all writes and waits for the caller of this function.
+// It does not wait for a follower that accepts connections and then fails. Such a follower can be the target of a
+// leadership transfer. Raft rejects all writes until it has replicated to the target, and a wait would prolong that.
 func (t *RaftTransport) awaitReturn(id raft.ServerID, term uint64) {
-	for t.stream.isDown(id) && t.cfg.Replicates(id, term) {
+	for t.stream.isDown(id) && t.cfg.IsReplicatingTo(id, term) {
 		time.Sleep(returnPollInterval)
 	}
 }
