@@ -72,8 +72,10 @@ func (m *Manager) Members() []Member {
 		members = append(members, member)
 	}
 
-	// Labels need not be unique.
-	slices.SortFunc(members, func(a, b Member) int { return cmp.Or(cmp.Compare(a.Label, b.Label), cmp.Compare(a.ID, b.ID)) })
+	// Two members can have the same label. Their IDs then keep the order stable.
+	slices.SortFunc(members, func(a, b Member) int {
+		return cmp.Or(cmp.Compare(a.Label, b.Label), cmp.Compare(a.ID, b.ID))
+	})
 	return members
 }
 

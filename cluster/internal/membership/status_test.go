@@ -28,11 +28,12 @@ func TestReadyNodeDescribesAllMembers(t *testing.T) {
 	})
 }
 
-// With five nodes, the order of their random IDs is that of their labels in only one run of 120.
+// The IDs are random, so five nodes that are sorted by ID would pass in only one run of 120.
 func TestMembersAreSortedByLabel(t *testing.T) {
 	simulate(t, func(s *sim) {
-		n := s.newCluster(5)
-		for i, m := range n[2].Members() {
+		members := s.newCluster(5)[2].Members()
+		equal(s, "members", len(members), 5)
+		for i, m := range members {
 			equal(s, "label", m.Label, fmt.Sprint("node-", i))
 		}
 	})
