@@ -73,8 +73,8 @@ func (p composeProject) up(t *testing.T, containers map[string]*container) error
 	for name, service := range p.Services {
 		c := containers[name]
 		c.write("/etc/hosts", hosts)
-		for name, value := range service.Environment {
-			c.setenv(name, value)
+		for variable, value := range service.Environment {
+			c.setenv(variable, value)
 		}
 		for _, s := range service.Secrets {
 			secret, err := os.ReadFile(p.Secrets[s.Source].File)

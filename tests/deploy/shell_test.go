@@ -72,10 +72,7 @@ func serveStandIns(t *testing.T, commands []command) (dir string) {
 			if err != nil {
 				return
 			}
-			var c call
-			must(0, json.NewDecoder(conn).Decode(&c))
-			json.NewEncoder(conn).Encode(answer(c, commands))
-			conn.Close()
+			serveCall(conn, commands)
 		}
 	})
 	t.Cleanup(func() {
@@ -83,6 +80,14 @@ func serveStandIns(t *testing.T, commands []command) (dir string) {
 		wg.Wait()
 	})
 	return dir
+}
+
+func serveCall(conn net.Conn, commands []command) {
+	defer conn.Close() // even if a command calls t.Fatal, or the stand-in would wait forever
+
+	var c call
+	must(0, json.NewDecoder(conn).Decode(&c))
+	json.NewEncoder(conn).Encode(answer(c, commands))
 }
 
 func answer(c call, commands []command) callResult {
