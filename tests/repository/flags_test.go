@@ -18,7 +18,7 @@ var (
 	// codePattern matches a fenced block, an indented line, or the code inside a sentence.
 	codePattern = regexp.MustCompile("(?ms)^ *```.*?```|^    [^\n]*|`[^`]+`")
 	// callPattern matches one of our programs at the start of a command, and its arguments.
-	callPattern = regexp.MustCompile("(?m)(?:^|[`$(|;&]) *(semctl|semserver) ([^`()|;&#\n]*)")
+	callPattern = regexp.MustCompile("(?m)(?:^|[`$(|;&]|sudo| -- ) *(?:bin/)?(semctl|semserver) ([^`()|;&#\n]*)")
 	// subcommandPattern matches the command in the arguments of semctl. A global flag and its value may precede it.
 	subcommandPattern = regexp.MustCompile(`^(?:--\S+ \S+ +)*((?:node )?[a-z]+)(?: |$)`)
 )
@@ -34,6 +34,7 @@ func TestMarkdownNamesOnlyExistingFlags(t *testing.T) {
 		anyFlag = append(anyFlag, own...)
 	}
 
+	calls := 0
 	for _, document := range markdownFiles(t) {
 		if document == semctlReference {
 			continue // its help texts have sentences that start with semctl
@@ -44,6 +45,7 @@ func TestMarkdownNamesOnlyExistingFlags(t *testing.T) {
 				wantFlags(t, document, code, anyFlag)
 			}
 			for _, call := range callPattern.FindAllStringSubmatch(code, -1) {
+				calls++
 				command := call[1]
 				arguments, _, _ := strings.Cut(call[2], " -- ") // the rest belongs to the job
 				if match := subcommandPattern.FindStringSubmatch(arguments); match != nil && command == "semctl" {
@@ -56,6 +58,9 @@ func TestMarkdownNamesOnlyExistingFlags(t *testing.T) {
 				wantFlags(t, document, call[1]+" "+arguments, flags[command])
 			}
 		}
+	}
+	if calls == 0 {
+		t.Error("no page calls semctl or semserver")
 	}
 }
 
