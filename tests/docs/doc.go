@@ -1,11 +1,13 @@
-// Package docs runs the code blocks of every page that docs/README.md links to, as a reader would paste them.
+// Package docs runs the code blocks of the pages that docs/README.md links to, as a reader would paste them.
+// The few exceptions are in testedElsewhere.
 //
 //	make test-docs                            all pages
 //	make test-docs ARGS='-run /guard-a-job'   one page, by the name of its file or, for a README, of its folder
 //
 // Each page gets one bash, a copy of the repository as its directory, and private Linux namespaces. So it can use the
 // default ports, and leaves no process behind. It has no network: pip and npm install what ./setup has downloaded.
-// The blocks run from top to bottom, and every command must succeed.
+// The blocks run from top to bottom, and every command must succeed. As with `set -e`, a failure goes unnoticed on the
+// left of "&&" or "|", and in a background job.
 //
 // # Add a page
 //
@@ -53,7 +55,7 @@
 //	then CODE           This line continues the block, for example to call the function that the block defines.
 //	serves PORT         The command keeps running, as in another terminal, until another one takes that port.
 //
-// For both:
+// For both, except for a session of redis-cli, "output-of" and "serves":
 //
 //	exits STATUS        The block fails with this status. After "$ ", it must be the last command that does.
 //

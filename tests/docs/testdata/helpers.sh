@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Functions for the "run" and "await" directives of all pages. Those that only one page needs are in pages/.
-# A function ends at the first command that fails, as with `set -e`.
+# A function ends at the first command that fails, as with `set -e`. Under `await` or in a pipeline, only its last
+# command counts.
 
 # Checks
 
@@ -106,12 +107,14 @@ restart_server_with_tls() {
 # new_password FILE writes a random password to the file.
 new_password() { (umask 077 && openssl rand -hex 32 >"$1"); }
 
+# with_passwords FILE prints the ACL rules of that file, with the hash of "secret" in place of each HASH.
+with_passwords() { sed "s/HASH/$(printf secret | sha256sum | cut -d' ' -f1)/" "$1"; }
+
 # start_server_with_user FILE starts an empty server with the user of the ACL rule in that file, whose password
 # becomes "secret". The default user may do everything.
 start_server_with_user() {
-  local acl=$SCRATCH/users.acl hash
-  hash=$(printf secret | sha256sum | cut -d' ' -f1)
-  sed "s/HASH/$hash/" "$1" >"$acl"
+  local acl=$SCRATCH/users.acl
+  with_passwords "$1" >"$acl"
   echo 'user default on nopass ~* +@all' >>"$acl"
   chmod 600 "$acl"
   start_server --acl-file "$acl"

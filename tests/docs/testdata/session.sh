@@ -61,5 +61,7 @@ must_return() {
     step_status=$1
     echo "$BASH_COMMAND" >"$STEP.failed" # for the message of run_test.go
   fi
+
+  # Once the step's file has returned, this function is the only one on the stack.
   ((${#FUNCNAME[@]} > 1))
 }

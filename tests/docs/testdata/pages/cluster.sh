@@ -11,6 +11,6 @@ start_three_nodes() {
   done
   for n in 1 2 3; do
     await is_ready node-$n
-    on node-$n curl --fail localhost:7362/readyz
+    await on node-$n curl --fail localhost:7362/readyz
   done
 }

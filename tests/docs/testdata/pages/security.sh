@@ -3,11 +3,10 @@
 
 # check_existing_logins FILE checks that the users in that ACL file stand in for the two password files.
 check_existing_logins() {
-  local hash
-  hash=$(printf secret | sha256sum | cut -d' ' -f1)
-  sed -i "s/HASH/$hash/" "$1"
-  chmod 600 "$1"
-  start_server --acl-file "$1"
+  local acl=$SCRATCH/existing.acl
+  with_passwords "$1" >"$acl"
+  chmod 600 "$acl"
+  start_server --acl-file "$acl"
 
   SEMSERVER_PASSWORD=secret semctl create jobs 1
   curl --user metrics:secret localhost:7362/metrics | matches 'semaphore="jobs"'

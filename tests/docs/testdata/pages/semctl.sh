@@ -5,7 +5,7 @@
 queue_behind_spent_budget() {
   start_server
   semctl create llm 100 --budget 600/24h --budget-burst 600
-  semctl acquire llm --cost 600
+  semctl acquire llm --cost 600 --lease 1h
   semctl acquire llm --cost 100 --wait 5m &
   semctl acquire llm --cost 100 --wait 5m &
   await has_field llm waiters 2
