@@ -136,12 +136,12 @@ func (n *Node) servePeers() closableTransport {
 		return trans
 	}
 	trans := transport.NewRaft(transport.RaftConfig{
-		Address:         n.network.Address(),
-		Dial:            n.membership.DialRaft,
-		Observe:         n.membership.Observe,
-		LimitCommit:     n.store.LimitCommit,
-		IsReplicatingTo: n.membership.IsReplicatingTo,
-		Logger:          raftLogger(n.cfg.Logger),
+		Address:        n.network.Address(),
+		Dial:           n.membership.DialRaft,
+		Observe:        n.membership.Observe,
+		LimitCommit:    n.store.LimitCommit,
+		MayAwaitReturn: n.membership.MayAwaitReturn,
+		Logger:         raftLogger(n.cfg.Logger),
 	})
 	n.network.Serve(transport.Handler{
 		Introduce: n.membership.Introduce,

@@ -174,7 +174,7 @@ func (s *sim) listen(n *node) (startRaft func()) {
 	cfg.Stop = func(err error) { stopped <- err }
 	m := New(cfg)
 	e.manager, e.raft = m, transport.NewRaft(transport.RaftConfig{
-		Address: e.advertise, Dial: m.DialRaft, Observe: m.Observe, IsReplicatingTo: m.IsReplicatingTo,
+		Address: e.advertise, Dial: m.DialRaft, Observe: m.Observe, MayAwaitReturn: m.MayAwaitReturn,
 		LimitCommit: func(index uint64) uint64 { return index }, Logger: hclog.NewNullLogger(),
 	})
 	n.Manager, n.endpoint, n.stopped = m, e, stopped

@@ -30,6 +30,9 @@ type localNode struct {
 	draining   atomic.Bool           // HandOver was called
 	stopReason atomic.Pointer[error] // the reason given in the first call of stop
 
+	// transferTerms has the latest term in which this node tried to transfer leadership, by the ID of the target.
+	transferTerms sync.Map
+
 	// A node is pinned once it has accepted a connection from its cluster; see pin.
 	pinMu  sync.Mutex  // serializes pin and release
 	pinned atomic.Bool // Invariant: once it is set, the cluster ID does not change.

@@ -86,6 +86,8 @@ func (c *changer) chooseTarget(ctx context.Context, id string) (string, error) {
 // tryTransfer makes one attempt, and waits for the election that it causes. It returns the ID of the leader
 // afterwards, or "" if ctx ends while there is none.
 func (c *changer) tryTransfer(ctx context.Context, target string) string {
+	c.self.transferTerms.Store(target, c.self.raft.CurrentTerm()) // see MayAwaitReturn
+
 	server, _ := c.self.server(target)
 	future := c.self.raft.LeadershipTransferToServer(raft.ServerID(target), server.Address)
 	select {

@@ -82,3 +82,23 @@ func TestFailedHandOverIsUncertain(t *testing.T) {
 		equal(s, "HandOver", codeOf(n[0].HandOver(ctx, n[1].id())), errUncertain)
 	})
 }
+
+// The target answers the polls, but Raft cannot dial it, as in the moment after an outage. Then it crashes.
+func TestFailedTransferDoesNotBlockWrites(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		n[1].endpoint.blockRaft()
+		s.must(n[0].raft.Barrier(0).Error()) // the target now lacks an entry
+		settle()
+
+		ctx, cancel := context.WithTimeout(s.Context(), 2*time.Second) // enough for several attempts
+		defer cancel()
+		if err := n[0].Transfer(ctx, n[1].id()); err == nil {
+			s.Fatal("the transfer has succeeded")
+		}
+		s.stop(n[1])
+
+		settle()
+		s.must(n[0].raft.Barrier(0).Error())
+	})
+}

@@ -35,10 +35,10 @@ type RaftConfig struct {
 	// background (see package storage), so Raft can count an entry as committed before it is on the leader's disk.
 	// LimitCommit hides such entries from the followers.
 	LimitCommit func(index uint64) uint64
-	// IsReplicatingTo reports whether this node leads in the given term, and has id as a member. It must return
-	// false once Raft begins to shut down.
-	IsReplicatingTo func(id raft.ServerID, term uint64) bool
-	Logger          hclog.Logger
+	// MayAwaitReturn reports whether a failed AppendEntries of the given term may go on waiting for its follower; see
+	// awaitReturn. It must return false whenever Raft waits for that call, as in a shutdown or a leadership transfer.
+	MayAwaitReturn func(id raft.ServerID, term uint64) bool
+	Logger         hclog.Logger
 }
 
 // RaftTransport is raft.NetworkTransport on the connections of a Network.
@@ -104,17 +104,13 @@ func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, a
 	return err
 }
 
-// awaitReturn blocks while a follower cannot be dialed and Raft still replicates to it. The heartbeats must not
-// call it, because they notice the return.
+// awaitReturn blocks while a follower cannot be dialed. The heartbeats must not call it, because they notice the return.
 //
 // hashicorp/raft 1.7.3 doubles its pause after each failure to replicate, up to 10 seconds, and does not end the pause
 // when the follower returns. If a rolling restart stopped the next node in that time, the cluster could commit nothing.
 // With this wait, an outage of any length counts as one failure.
-//
-// It does not wait for a follower that accepts connections and then fails. Such a follower can be the target of a
-// leadership transfer. Raft rejects all writes until it has replicated to the target, and a wait would prolong that.
 func (t *RaftTransport) awaitReturn(id raft.ServerID, term uint64) {
-	for t.stream.isDown(id) && t.cfg.IsReplicatingTo(id, term) {
+	for t.stream.isDown(id) && t.cfg.MayAwaitReturn(id, term) {
 		time.Sleep(returnPollInterval)
 	}
 }
