@@ -250,10 +250,12 @@ func TestWrongPortNeverFailsOpen(t *testing.T) {
 }
 
 func TestPeerPortNeverFailsOpen(t *testing.T) {
-	runAlone(t, setup{modes: "three"}, func(f *fixture) {
+	secretFile := writeFile(t, strings.Repeat("s", 32))
+	runAlone(t, setup{modes: "three"}.with("--cluster-secret-file", secretFile), func(f *fixture) {
 		balancer := f.serve(f.listen("tcp", "127.0.0.1:0"), f.nodes[0].Peer, f.nodes[1].Peer, f.nodes[2].Peer)
 		for _, addr := range []string{f.nodes[0].Peer, balancer.Addr} {
 			wantMisconfigured(f.client("addrs="+addr), "this port is for other nodes")
+			wantMisconfigured(f.client("addrs=rediss://"+addr), "internal")
 		}
 	})
 }

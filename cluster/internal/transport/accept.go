@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 )
 
@@ -121,15 +122,14 @@ func reject(c *conn, reason error) error {
 
 // acceptTLS runs the TLS handshake, and makes c use TLS from then on.
 func (n *Network) acceptTLS(c *conn) error {
-	if !n.conns.isKnown(c.source) {
-		select {
-		case <-n.strangerTurns:
-		case <-c.closed: // evicted, or the network is closing
-			return net.ErrClosed
-		}
-	}
-
-	tlsConn := tls.Server(c.socket, n.creds.serverConfig())
+	tlsConn := tls.Server(c.socket, &tls.Config{
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			if err := n.admitTLS(c, hello); err != nil {
+				return nil, err
+			}
+			return n.creds.serverConfig(), nil
+		},
+	})
 	if err := tlsConn.HandshakeContext(n.ctx); err != nil {
 		err = explain(err, n.creds)
 		if errors.Is(err, errPlain) { // such a peer cannot read a TLS alert
@@ -139,6 +139,26 @@ func (n *Network) acceptTLS(c *conn) error {
 	}
 	c.Conn = tlsConn
 	return nil
+}
+
+// admitTLS lets a TLS handshake go on from its first message to the expensive part. A stranger waits for its turn.
+//
+// Whatever is not a peer is rejected without a wait. If many clients have the wrong port, most of them would otherwise
+// be evicted without an answer; see wrongPortReply.
+func (n *Network) admitTLS(c *conn, hello *tls.ClientHelloInfo) error {
+	if !slices.Contains(hello.SupportedProtos, peerProtocol) {
+		return errProtocol
+	}
+	if n.conns.isKnown(c.source) {
+		return nil
+	}
+
+	select {
+	case <-n.strangerTurns:
+		return nil
+	case <-c.closed: // evicted, or the network is closing
+		return net.ErrClosed
+	}
 }
 
 func (n *Network) admit(c *conn, p Purpose, peer Peer) error {

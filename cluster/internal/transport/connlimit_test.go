@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -291,15 +292,16 @@ func TestStrangersTakeTurnsAtTLS(t *testing.T) {
 		n := l.serve(t, Config{Security: Security{Secret: ourSecret}})
 		defer n.Close()
 
-		// A pipe has no buffer, so a write ends when the handshake starts to read.
+		// The client sees the node's certificate once the node has done the expensive part.
 		var started atomic.Int64
+		config := intruderConfig()
+		config.VerifyConnection = func(tls.ConnectionState) error {
+			started.Add(1)
+			return nil
+		}
 		knock := func(source string) {
-			c := l.connect(source)
-			go func() {
-				if _, err := c.Write([]byte{tlsHandshake}); err == nil {
-					started.Add(1)
-				}
-			}()
+			c := tls.Client(l.connect(source), config)
+			go func() { _ = c.Handshake() }()
 		}
 		for i := range 5 * maxHandshakes {
 			knock(fmt.Sprint("10.0.1.", i%200))
@@ -321,6 +323,47 @@ func TestStrangersTakeTurnsAtTLS(t *testing.T) {
 			t.Error("a member has to wait for its turn")
 		}
 	})
+}
+
+// A client that is evicted without an answer sees an outage, and may start its work without a permit.
+func TestManyClientsAtTheWrongPortAllGetAnAnswer(t *testing.T) {
+	for protocol, isAnswered := range map[string]func(net.Conn) bool{
+		"Redis": func(c net.Conn) bool {
+			_, _ = io.WriteString(c, "*1\r\n$4\r\nPING\r\n")
+			reply, _ := io.ReadAll(c)
+			return string(reply) == wrongPortReply
+		},
+		"TLS": func(c net.Conn) bool {
+			err := tls.Client(c, &tls.Config{InsecureSkipVerify: true}).Handshake()
+			alert, ok := errors.AsType[*net.OpError](err)
+			return ok && alert.Op == "remote error"
+		},
+	} {
+		t.Run(protocol, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newPipeListener()
+				n := l.serve(t, Config{Security: Security{Secret: ourSecret}})
+				defer n.Close()
+
+				const clients = 5 * maxHandshakes
+				var answered atomic.Int64
+				var wg sync.WaitGroup
+				for range clients {
+					c := l.connect("10.0.1.1")
+					wg.Go(func() {
+						defer c.Close()
+						if isAnswered(c) {
+							answered.Add(1)
+						}
+					})
+				}
+				wg.Wait()
+				if got := answered.Load(); got != clients {
+					t.Errorf("%d clients got an answer, want all %d", got, clients)
+				}
+			})
+		})
+	}
 }
 
 func TestStrangerCannotWriteLongLogLines(t *testing.T) {

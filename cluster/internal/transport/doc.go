@@ -21,5 +21,6 @@
 //
 // Connections that have not completed the handshake have a limit of their own, and a new one evicts an old
 // one (connlimit.go). They can neither exhaust memory nor lock out the members. TLS handshakes take turns unless they
-// come from a member's IP address, so they cannot occupy the CPU. The warnings that they cause are rate-limited.
+// come from a member's IP address, so they cannot occupy the CPU. A client of another protocol needs no turn, and is
+// rejected at once. The warnings that these connections cause are rate-limited.
 package transport

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -195,4 +196,9 @@ func awaitClose(t *testing.T, c net.Conn) string {
 		t.Fatalf("got %v after %q, want it closed", err, said)
 	}
 	return string(said)
+}
+
+// intruderConfig is for a TLS client that poses as a peer, and has no credentials.
+func intruderConfig() *tls.Config {
+	return &tls.Config{InsecureSkipVerify: true, NextProtos: []string{peerProtocol}}
 }

@@ -69,6 +69,7 @@ func (m *mutualTLS) serverConfig() *tls.Config {
 	bundle := m.Current()
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
+		NextProtos:             []string{peerProtocol},
 		Certificates:           []tls.Certificate{bundle.Certificate},
 		ClientAuth:             tls.RequireAndVerifyClientCert,
 		ClientCAs:              bundle.CAs,
@@ -80,6 +81,7 @@ func (m *mutualTLS) clientConfig(host string) *tls.Config {
 	bundle := m.Current()
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
+		NextProtos: []string{peerProtocol},
 		// Send the certificate even if the peer will reject it, so that the peer's log names the real problem.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &bundle.Certificate, nil },
 		RootCAs:              bundle.CAs,

@@ -36,7 +36,7 @@ func TestServerVerifiesClientCertificate(t *testing.T) {
 	wantDialError(t, a, n.Address(), "peer does not accept our certificate")
 	n.log.await(t, `msg="rejected a connection" address=127.0.0.1 error="peer has an untrusted certificate`)
 
-	c := tls.Client(dialSilent(t, n), &tls.Config{InsecureSkipVerify: true})
+	c := tls.Client(dialSilent(t, n), intruderConfig())
 	_ = writeHello(c, Forward, Peer{Node: "eve"})
 	if _, err := readHelloReply(c); err == nil || len(n.accepted) != 0 {
 		t.Errorf("without a certificate: got %v and %d connections, want an error and none", err, len(n.accepted))

@@ -52,6 +52,7 @@ func deriveKey(secret []byte) (*sharedKey, error) {
 	}
 	return &sharedKey{&tls.Config{
 		MinVersion:             tls.VersionTLS13,
+		NextProtos:             []string{peerProtocol},
 		Certificates:           []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}},
 		ClientAuth:             tls.RequireAnyClientCert,
 		InsecureSkipVerify:     true, // VerifyConnection takes its place

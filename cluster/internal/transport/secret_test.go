@@ -53,7 +53,9 @@ func TestServerVerifiesSecret(t *testing.T) {
 		"certificate": loadPair(t, newAuthority(t).issue(t, "127.0.0.1")),
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := tls.Client(dialSilent(t, n), &tls.Config{InsecureSkipVerify: true, Certificates: certificates})
+			config := intruderConfig()
+			config.Certificates = certificates
+			c := tls.Client(dialSilent(t, n), config)
 			_ = writeHello(c, Forward, Peer{Node: "eve"}) // the error comes with it or behind it
 			if _, err := readHelloReply(c); err == nil {
 				t.Error("got an answer, want none")
@@ -69,7 +71,7 @@ func TestServerVerifiesSecret(t *testing.T) {
 // The key in a certificate proves nothing without the private half.
 func TestCopiedCertificateIsRejected(t *testing.T) {
 	n := start(t, "n", Config{Security: Security{Secret: ourSecret}})
-	look, err := tls.Dial("tcp", n.Address(), &tls.Config{InsecureSkipVerify: true})
+	look, err := tls.Dial("tcp", n.Address(), intruderConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,12 +81,11 @@ func TestCopiedCertificateIsRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := tls.Client(dialSilent(t, n), &tls.Config{
-		InsecureSkipVerify: true,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return &tls.Certificate{Certificate: [][]byte{seen}, PrivateKey: mine}, nil
-		},
-	})
+	config := intruderConfig()
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return &tls.Certificate{Certificate: [][]byte{seen}, PrivateKey: mine}, nil
+	}
+	c := tls.Client(dialSilent(t, n), config)
 	_ = writeHello(c, Forward, Peer{Node: "eve"})
 	if _, err := readHelloReply(c); err == nil || len(n.accepted) != 0 {
 		t.Errorf("got %v and %d connections, want an error and none", err, len(n.accepted))
@@ -94,7 +95,9 @@ func TestCopiedCertificateIsRejected(t *testing.T) {
 func TestOldTLSVersionIsRejected(t *testing.T) {
 	for _, security := range []Security{{Secret: ourSecret}, newAuthority(t).issue(t, "127.0.0.1")} {
 		n := start(t, "n", Config{Security: security})
-		c := tls.Client(dialSilent(t, n), &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12})
+		config := intruderConfig()
+		config.MaxVersion = tls.VersionTLS12
+		c := tls.Client(dialSilent(t, n), config)
 		if err := c.Handshake(); err == nil {
 			t.Errorf("%v: got TLS %x, want an error", security, c.ConnectionState().Version)
 		}

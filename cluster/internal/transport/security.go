@@ -20,6 +20,9 @@ type Security struct {
 	Plain bool
 }
 
+// peerProtocol is the application protocol (ALPN) that peers offer. It tells them from other TLS clients.
+const peerProtocol = "semserver-peer"
+
 // credentials provide the TLS configuration for each handshake.
 type credentials interface {
 	serverConfig() *tls.Config
