@@ -10,7 +10,7 @@ package storage
 //
 // A complete later batch does, because raft-wal starts a write only after it has flushed the previous one. The rule
 // is: a broken batch is damage if a complete batch with higher indexes follows it. Entries that Raft has deleted
-// cannot trigger this rule by mistake, because raft-wal seals their segment and continues in a new one.
+// cannot trigger this rule by mistake, because raft-wal closes their segment and continues in a new one.
 //
 // If the damage extends to the end of the log, no complete batch follows it. The lower bound (lowerbound.go) detects
 // that case. It is saved only once per lowerBoundInterval, so it misses damage that affects only newer entries.
@@ -149,11 +149,11 @@ func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan,
 	s.tornBytes = len(rest)
 
 	// The scan has stopped before entry s.next. That is the normal end of the log or a torn write, unless the entry
-	// was once flushed. Each of these proves that it was: the segment list says that the segment is sealed,
+	// was once flushed. Each of these proves that it was: the segment list has the entry or an index for the segment,
 	// compaction has moved the start of the log up to the entry or past it, or a later batch is complete.
-	listedAsSealed := !info.SealTime.IsZero()
+	listed := info.MaxIndex >= s.next || info.IndexStart > 0
 	compactedPastScan := info.MinIndex > info.BaseIndex && info.MinIndex >= s.next
-	if listedAsSealed || compactedPastScan || hasBatchAfter(rest, s.next, salt) {
+	if listed || compactedPastScan || hasBatchAfter(rest, s.next, salt) {
 		return s, fmt.Errorf("corrupt at offset %d (entry %d)", s.end, s.next)
 	}
 	return s, nil

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	walfs "github.com/hashicorp/raft-wal/fs"
-	"github.com/hashicorp/raft-wal/types"
 )
 
 const (
@@ -50,7 +49,7 @@ func (f *segmentFS) reserveLocked() error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	file, err := f.FS.Create(f.dir, spareFile, uint64(allocatedSize(f.segmentBytes)))
+	file, err := f.Create(f.dir, spareFile, uint64(allocatedSize(f.segmentBytes)))
 	if err != nil {
 		_ = os.Remove(path) // frees a partial allocation, if there is one
 		return err
@@ -83,14 +82,4 @@ func (f *segmentFS) ensure(name string) error {
 		return err
 	}
 	return syncDir(f.dir)
-}
-
-// Create implements types.VFS. The file already exists; see segmentList.
-func (f *segmentFS) Create(dir, name string, _ uint64) (types.WritableFile, error) {
-	return openSegment(dir, name)
-}
-
-// OpenWriter implements types.VFS.
-func (f *segmentFS) OpenWriter(dir, name string) (types.WritableFile, error) {
-	return openSegment(dir, name)
 }

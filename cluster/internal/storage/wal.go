@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -23,7 +24,10 @@ type wal struct {
 	*raftwal.WAL
 	salt []byte
 
-	// Reused by StoreLogs, which is never called concurrently.
+	// writeMu keeps StoreLogs from starting a rotation while DeleteRange runs; see walfixes.go.
+	writeMu sync.Mutex
+
+	// Reused by StoreLogs.
 	first raft.Log
 	batch []*raft.Log
 }
@@ -33,9 +37,10 @@ func openWAL(list *segmentList, scan logScan, salt []byte, logger hclog.Logger) 
 	if err := list.repairTail(scan); err != nil {
 		return nil, err
 	}
+	filer := segmentFiler{Filer: segment.NewFiler(list.files.dir, list.files), dir: list.files.dir}
 	w, err := raftwal.Open(list.files.dir,
 		raftwal.WithSegmentSize(int(list.files.segmentBytes)),
-		raftwal.WithSegmentFiler(segment.NewFiler(list.files.dir, list.files)),
+		raftwal.WithSegmentFiler(filer),
 		raftwal.WithMetaStore(list),
 		raftwal.WithLogger(logger))
 	if err != nil {
@@ -52,6 +57,9 @@ func (w *wal) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
 	}
+
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
 
 	// Salt a copy, because Raft replicates the original at the same time.
 	w.first = *entries[0]

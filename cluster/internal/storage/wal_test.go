@@ -5,8 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	"github.com/hashicorp/raft"
 )
 
 func TestTruncationsSurviveRestart(t *testing.T) {
@@ -34,24 +32,28 @@ func TestTruncationsSurviveRestart(t *testing.T) {
 // The crash comes after the write that seals a segment and before the update of the segment list.
 func TestCrashWhileSealingSegment(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		seal func(raft.LogStore) error
-		last uint64
-	}{
-		"full":      {func(l raft.LogStore) error { return l.StoreLogs(entries(2, 11, 260)) }, 260},
-		"truncated": {func(l raft.LogStore) error { return l.DeleteRange(6, 10) }, 10},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newStore(t)
-			write(t, s, 2, 1, 10)
-			list := filepath.Join(s.dir, walDir, "wal-meta.db")
-			before := readFile(t, list)
-			must(t, c.seal(s.Log), s.Close(), os.WriteFile(list, before, 0o600))
-			wantUsable(t, crashCopy(t, s), entries(2, 1, c.last))
+	s := newStore(t)
+	write(t, s, 2, 1, 10)
+	list := filepath.Join(s.dir, walDir, "wal-meta.db")
+	before := readFile(t, list)
+	must(t, s.Log.StoreLogs(entries(2, 11, 260)), s.Close(), os.WriteFile(list, before, 0o600))
+	wantUsable(t, crashCopy(t, s), entries(2, 1, 260))
 
-			overwrite(t, segmentPath(t, s.dir, 0), len(usedBytes(t, s.dir, 0))-frameHeaderLen, make([]byte, frameHeaderLen))
-			wantUsable(t, s.dir, entries(2, 1, 10))
-		})
+	overwrite(t, segmentPath(t, s.dir, 0), len(usedBytes(t, s.dir, 0))-frameHeaderLen, make([]byte, frameHeaderLen))
+	wantUsable(t, s.dir, entries(2, 1, 10))
+}
+
+// A truncation leaves a segment without an index, so only the segment list knows where it must end.
+func TestDamageBeforeTruncation(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	write(t, s, 2, 1, 10)
+	must(t, s.Log.DeleteRange(10, 10), s.Close())
+
+	used := len(usedBytes(t, s.dir, 0))
+	overwrite(t, segmentPath(t, s.dir, 0), used/2, make([]byte, used/2))
+	if _, err := Open(Options{Dir: s.dir}); !errors.Is(err, ErrDamaged) {
+		t.Errorf("got %v, want ErrDamaged", err)
 	}
 }
 

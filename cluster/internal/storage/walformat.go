@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 )
 
-// The segment format of raft-wal 0.4.2, which exports no way to verify a segment.
+// The segment format of raft-wal 0.4.0, which exports no way to verify a segment.
 //
 //	segment  file header, then one batch per write
 //	batch    entry frames, an optional index frame, a commit frame
