@@ -398,7 +398,7 @@ func (s *clockSim) actions() map[string]func(*rapid.T) {
 				w.CloseWithError(err)
 			}()
 			if err := n.m.Restore(r); err != nil {
-				t.Fatalf("restore: %v", err)
+				t.Fatalf("read snapshot: %v", err)
 			}
 			n.applied = from.applied
 		},

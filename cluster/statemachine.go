@@ -206,7 +206,9 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return snapshot{Snapshot: m.state.Snapshot(), metrics: m.metrics, persisted: persisted}, nil
 }
 
-// Restore implements raft.FSM. It drops the old state first, so that two states are never in memory. An error is
+// Restore implements raft.FSM. Despite its name, it reads a snapshot and has nothing to do with backups.
+//
+// It drops the old state first, so that two states are never in memory. An error is
 // therefore fatal, but it is unlikely: the snapshot store has already verified the checksum.
 func (m *stateMachine) Restore(r io.ReadCloser) error {
 	m.mu.Lock()
@@ -215,9 +217,9 @@ func (m *stateMachine) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	m.state = nil
 	runtime.GC()
-	state, err := fsm.Restore(r)
+	state, err := fsm.ReadSnapshot(r)
 	if err != nil {
-		m.fatal(fmt.Errorf("restore snapshot: %w", err))
+		m.fatal(fmt.Errorf("install snapshot: %w", err))
 	}
 	m.setState(state)
 	m.replier.snapshotInstalled(state)

@@ -16,7 +16,7 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-func TestRestoreFreesTheOldStateFirst(t *testing.T) {
+func TestOldStateIsFreedBeforeASnapshotIsRead(t *testing.T) {
 	var data bytes.Buffer
 	if _, err := fsm.New().Snapshot().WriteTo(&data); err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ func withAbsentee(t *testing.T) *node {
 func TestPositionIsKeptForFiveSecondsAcrossASnapshot(t *testing.T) {
 	for returned, want := range map[int64]semaphore.Number{14_999: 1, 15_000: 2} {
 		n := withAbsentee(t)
-		n.s = restored(t, snapshotOf(t, n.s))
+		n.s = mustReadSnapshot(t, snapshotOf(t, n.s))
 		wantQueued(t, n.at(returned, acquire("a", 1, 0, time.Hour)))
 		wantNumber(t, n.at(returned, semaphore.Position{Key: "k", Holder: "a"}), want)
 	}
@@ -50,7 +50,7 @@ func TestRevokedHoldersDoNotExceedTheQueueLimit(t *testing.T) {
 func TestPositionDoesNotSurviveItsSemaphore(t *testing.T) {
 	n := withAbsentee(t)
 	n.at(10_000, semaphore.Delete{Key: "k"}, semaphore.Create{Key: "k"}, acquire("c", 1, 0, time.Hour))
-	n.s = restored(t, snapshotOf(t, n.s))
+	n.s = mustReadSnapshot(t, snapshotOf(t, n.s))
 	wantQueued(t, n.at(10_000, acquire("a", 1, 0, time.Hour)))
 	wantNumber(t, n.at(10_000, semaphore.Position{Key: "k", Holder: "a"}), 2)
 }

@@ -68,7 +68,7 @@ func TestLargeEventsAreSpreadOverEntries(t *testing.T) {
 			// The backlog survives snapshots, and leads to the same result.
 			events := n.events
 			for n.hasBacklog() {
-				n.s = restored(t, snapshotOf(t, n.s))
+				n.s = mustReadSnapshot(t, snapshotOf(t, n.s))
 				n.at(2000)
 				events = append(events, n.events...)
 			}
@@ -127,7 +127,7 @@ func TestSecondChangeOfLimitsReachesTheReviewedWaiters(t *testing.T) {
 	n.at(0, semaphore.SetGroup{Key: "k", Limit: semaphore.OptionalInt{Set: true, Value: 1}})
 
 	for n.hasBacklog() {
-		n.s = restored(t, snapshotOf(t, n.s))
+		n.s = mustReadSnapshot(t, snapshotOf(t, n.s))
 		n.at(0)
 	}
 	if waiters := n.s.Stats().Waiters; waiters != 0 {

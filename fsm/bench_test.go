@@ -111,7 +111,7 @@ func BenchmarkSnapshot(b *testing.B) {
 	}
 }
 
-// BenchmarkSnapshotWrite measures writing and restoring a million grants.
+// BenchmarkSnapshotWrite measures writing and reading a million grants.
 func BenchmarkSnapshotWrite(b *testing.B) {
 	s := withHolders(b, 1_000_000, time.Hour)
 	data := snapshotOf(b, s)
@@ -125,10 +125,10 @@ func BenchmarkSnapshotWrite(b *testing.B) {
 			sn.Release()
 		}
 	})
-	b.Run("restore", func(b *testing.B) {
+	b.Run("read", func(b *testing.B) {
 		b.SetBytes(int64(len(data)))
 		for b.Loop() {
-			if _, err := Restore(bytes.NewReader(data)); err != nil {
+			if _, err := ReadSnapshot(bytes.NewReader(data)); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// check verifies every invariant. Restore must reject any snapshot whose state would fail it.
+// check verifies every invariant. ReadSnapshot must reject any snapshot whose state would fail it.
 func (s *State) check() error {
 	sum, queues, due := Stats{}, 0, 0
 	var err error

@@ -20,7 +20,7 @@ func TestSameLogGivesTheSameBytes(t *testing.T) {
 		limit := drawBudgets(g)
 		leader := withBudgets(New(), limit)    // computes all replies
 		silent := withBudgets(New(), limit)    // computes none, and takes no snapshot until the end
-		restarted := withBudgets(New(), limit) // is restored from snapshots
+		restarted := withBudgets(New(), limit) // restarts from snapshots
 		slow := withBudgets(New(), limit)      // computes some replies, and keeps snapshots open
 		open := map[*Snapshot][]byte{}
 		var want []byte
@@ -34,10 +34,10 @@ func TestSameLogGivesTheSameBytes(t *testing.T) {
 			}
 			want = snapshotOf(rt, leader)
 			if !bytes.Equal(snapshotOf(rt, restarted), want) {
-				rt.Fatalf("the restored replica differs")
+				rt.Fatalf("the restarted replica differs")
 			}
 			if g.chance(30) {
-				restarted = withBudgets(restored(rt, want), limit)
+				restarted = withBudgets(mustReadSnapshot(rt, want), limit)
 			}
 			if g.chance(30) {
 				open[slow.Snapshot()] = want

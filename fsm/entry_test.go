@@ -57,7 +57,7 @@ func FuzzApply(f *testing.F) {
 		if err := s.check(); err != nil {
 			t.Error(err)
 		}
-		if _, err := Restore(bytes.NewReader(snapshotOf(t, s))); err != nil {
+		if _, err := ReadSnapshot(bytes.NewReader(snapshotOf(t, s))); err != nil {
 			t.Error(err)
 		}
 	})

@@ -107,14 +107,14 @@ func snapshotOf(t fataler, s *State) []byte {
 	return b.Bytes()
 }
 
-func restored(t fataler, data []byte) *State {
+func mustReadSnapshot(t fataler, data []byte) *State {
 	t.Helper()
-	s, err := Restore(bytes.NewReader(data))
+	s, err := ReadSnapshot(bytes.NewReader(data))
 	if err != nil {
-		t.Fatalf("restore: %v", err)
+		t.Fatalf("read snapshot: %v", err)
 	}
 	if err := s.check(); err != nil {
-		t.Fatalf("check after restore: %v", err)
+		t.Fatalf("check after reading a snapshot: %v", err)
 	}
 	return s
 }

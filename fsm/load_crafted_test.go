@@ -88,7 +88,7 @@ func TestCraftedBackupCannotCrashOrSplitTheReplicas(t *testing.T) {
 
 		g = newGenerator(NewestVersion, g.intN)
 		for range 20 {
-			restarted := restored(rt, snapshotOf(rt, running))
+			restarted := mustReadSnapshot(rt, snapshotOf(rt, running))
 			step := g.step(running)
 			step.apply(rt, running, wantAll)
 			step.apply(rt, restarted, nil)

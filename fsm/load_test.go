@@ -227,7 +227,7 @@ func TestRepeatedChunksAreSkipped(t *testing.T) {
 
 	n.grant(n.at(0, acquire("h", 1, 0, 0)))
 	n.at(0, requests...)
-	n.s = restored(t, snapshotOf(t, n.s))
+	n.s = mustReadSnapshot(t, snapshotOf(t, n.s))
 	wantNumber(t, n.at(0, last), 1)
 	if got := n.info(0, "k").InUse; got != 1 {
 		t.Errorf("got %d permits in use, so the backup was restored twice", got)
@@ -427,7 +427,7 @@ func TestLoadGivesTheSameStateOnAllReplicas(t *testing.T) {
 			entry(leader)
 			entry(restarted)
 			want := snapshotOf(rt, restarted)
-			restarted = restored(rt, want)
+			restarted = mustReadSnapshot(rt, want)
 			open[leader.Snapshot()] = want
 		}
 		applyRandom := func() {
@@ -491,13 +491,13 @@ func FuzzLoad(f *testing.F) {
 		s := New()
 		for _, request := range requestsOf(t, fileOf(summary, items), "id", true) {
 			applyAll(t, s, 0, request)
-			restored(t, snapshotOf(t, s))
+			mustReadSnapshot(t, snapshotOf(t, s))
 		}
 		if err := s.check(); err != nil {
 			t.Fatalf("an invalid state was accepted: %v", err)
 		}
 		applyAll(t, s, 1_000_000, everyRequest()...)
-		restored(t, snapshotOf(t, s))
+		mustReadSnapshot(t, snapshotOf(t, s))
 	})
 }
 

@@ -77,7 +77,7 @@ func TestReissueIsNotRevokedAfterASnapshot(t *testing.T) {
 	again.NewToken = true
 	g := n.grant(n.at(40, again))
 
-	n.s = restored(t, snapshotOf(t, n.s))
+	n.s = mustReadSnapshot(t, snapshotOf(t, n.s))
 	wantNumber(t, n.at(41, Revoke{Key: "k", Holder: "a", Ticket: g.Ticket}), 0)
 	wantNil(t, n.at(41, acquire("b", 1, 0, 0)))
 }

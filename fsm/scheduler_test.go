@@ -190,7 +190,7 @@ func TestSharesAreFair(t *testing.T) {
 				m.advance(now * 1000)
 			}
 			if g.chance(3) {
-				n.s = restored(rt, snapshotOf(rt, n.s))
+				n.s = mustReadSnapshot(rt, snapshotOf(rt, n.s))
 			}
 		}
 	})

@@ -149,7 +149,7 @@ type replyMessage struct {
 	keys    *semaphore.KeyPage    `msg:"7"`
 }
 
-// Snapshots (snapshot.go, restore.go). The state embeds the types whose names start with "stored".
+// Snapshots (snapshot.go, readsnapshot.go). The state embeds the types whose names start with "stored".
 
 // snapshotHeader is the first message of a snapshot.
 type snapshotHeader struct {
@@ -208,7 +208,7 @@ type loss struct {
 
 // Stats are totals over all semaphores.
 type Stats struct {
-	// Gauges, which Restore recomputes.
+	// Gauges, which ReadSnapshot recomputes.
 	Semaphores   int64 `msg:"-"`
 	Holders      int64 `msg:"-"` // includes expired grants that the sweep has not reached
 	InUse        int64 `msg:"-"` // permits

@@ -178,7 +178,7 @@ func TestSetNodesRecordsRemovedNodes(t *testing.T) {
 		if got := s.Nodes(); !reflect.DeepEqual(got, step.want) {
 			t.Errorf("nodes %v: got %+v, want %+v", step.now, got, step.want)
 		}
-		if got := restored(t, snapshotOf(t, s)).Nodes(); !reflect.DeepEqual(got, step.want) {
+		if got := mustReadSnapshot(t, snapshotOf(t, s)).Nodes(); !reflect.DeepEqual(got, step.want) {
 			t.Errorf("nodes %v, from a snapshot: got %+v, want %+v", step.now, got, step.want)
 		}
 	}

@@ -28,7 +28,7 @@ func TestTemplatesBelongToTheirSessionAndSurviveASnapshot(t *testing.T) {
 	n := newNode(t)
 	template := templateWithGroups(2, 3)
 	n.at(0, store(template))
-	n.s = restored(t, snapshotOf(t, n.s))
+	n.s = mustReadSnapshot(t, snapshotOf(t, n.s))
 
 	n.process = 2
 	wantCode(t, n.at(0, firstUse("k", template)), semaphore.CodeInvalid)

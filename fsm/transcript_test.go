@@ -97,7 +97,7 @@ func play(t *testing.T, script string) string {
 			t.Fatal(err)
 		}
 		describe(&out, s, outcome)
-		s = restored(t, snapshotOf(t, s))
+		s = mustReadSnapshot(t, snapshotOf(t, s))
 	}
 	return out.String()
 }

@@ -41,7 +41,7 @@ func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) 
 		return response{Info: m.handleInfo(from)}, nil
 	}
 
-	// All other requests wait until Raft runs. Before that, a restore or a recovery may still change the cluster ID.
+	// All other requests wait until Raft runs. Before that, a recovery may still change the cluster ID.
 	for !m.self.started.Load() {
 		sleepJittered(ctx, m.self.retryInterval())
 		if ctx.Err() != nil {

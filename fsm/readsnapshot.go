@@ -13,31 +13,31 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Restore reads a state that Snapshot.WriteTo wrote. It streams r and needs little memory besides the new
+// ReadSnapshot reads a state that Snapshot.WriteTo wrote. It streams r and needs little memory besides the new
 // State. It returns an error if the data is corrupt, has an unsupported version, or describes an invalid state.
 //
-// The checksum is at the end, so Restore builds the state from data that it cannot trust yet. It therefore checks
+// The checksum is at the end, so ReadSnapshot builds the state from data that it cannot trust yet. It therefore checks
 // the invariants of each item before it adds the item.
-func Restore(r io.Reader) (*State, error) {
-	in := &restorer{src: bufio.NewReaderSize(r, flushSize)}
+func ReadSnapshot(r io.Reader) (*State, error) {
+	in := &snapshotReader{src: bufio.NewReaderSize(r, flushSize)}
 	in.buf.Grow(flushSize) // unmarshal uses the spare capacity
-	state, err := in.restore()
+	state, err := in.readAll()
 	if err != nil {
-		return nil, fmt.Errorf("fsm: restore: %w", err)
+		return nil, fmt.Errorf("fsm: read snapshot: %w", err)
 	}
 	return state, nil
 }
 
-// restorer builds a State from a snapshot.
-type restorer struct {
+// snapshotReader builds a State from a snapshot.
+type snapshotReader struct {
 	src   *bufio.Reader
 	buf   bytes.Buffer // the result of the last read
 	sum   uint32       // checksum of all bytes read
 	state *State       // the one that is being read
 }
 
-// read returns the next bytes, which are valid until the next call.
-func (in *restorer) read(size int64) ([]byte, error) {
+// readBytes returns the next bytes, which are valid until the next call.
+func (in *snapshotReader) readBytes(size int64) ([]byte, error) {
 	// The buffer grows only as data arrives, so a corrupt size cannot cause a huge allocation.
 	in.buf.Reset()
 	_, err := io.CopyN(&in.buf, in.src, size)
@@ -51,52 +51,52 @@ func (in *restorer) read(size int64) ([]byte, error) {
 	return in.buf.Bytes(), nil
 }
 
-func (in *restorer) readU32() (uint32, error) {
-	data, err := in.read(u32Size)
+func (in *snapshotReader) readU32() (uint32, error) {
+	data, err := in.readBytes(u32Size)
 	if err != nil {
 		return 0, err
 	}
 	return binary.LittleEndian.Uint32(data), nil
 }
 
-func (in *restorer) readMessage(m message) error {
+func (in *snapshotReader) readMessage(m message) error {
 	size, err := in.readU32()
 	if err != nil {
 		return err
 	}
-	data, err := in.read(int64(size))
+	data, err := in.readBytes(int64(size))
 	if err != nil {
 		return err
 	}
 	return unmarshal(data, m)
 }
 
-// repeat calls restoreItem count times, or until it fails.
-func repeat(count int, restoreItem func() error) error {
+// repeat calls readItem count times, or until it fails.
+func repeat(count int, readItem func() error) error {
 	if count < 0 {
 		return errors.New("negative count")
 	}
 	for range count {
-		if err := restoreItem(); err != nil {
+		if err := readItem(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (in *restorer) restore() (*State, error) {
+func (in *snapshotReader) readAll() (*State, error) {
 	version, err := in.readVersion()
 	if err != nil {
 		return nil, err
 	}
-	header, err := in.restoreState(version)
+	header, err := in.readState(version)
 	if err != nil {
 		return nil, err
 	}
 	state := in.state
 
 	if header.load != nil {
-		if _, err := in.restoreState(version); err != nil {
+		if _, err := in.readState(version); err != nil {
 			return nil, fmt.Errorf("load: %w", err)
 		}
 		if in.state.stats.Waiters > 0 || in.state.absent.all.Len() > 0 {
@@ -110,18 +110,18 @@ func (in *restorer) restore() (*State, error) {
 	return state, nil
 }
 
-// restoreState sets in.state to the next state in the snapshot, without its load.
-func (in *restorer) restoreState(version int) (*snapshotHeader, error) {
+// readState sets in.state to the next state in the snapshot, without its load.
+func (in *snapshotReader) readState(version int) (*snapshotHeader, error) {
 	in.state = New()
 	in.state.version = version
-	header, err := in.restoreHeader()
+	header, err := in.readHeader()
 	if err != nil {
 		return nil, err
 	}
-	if err := repeat(header.semaphores, in.restoreSemaphore); err != nil {
+	if err := repeat(header.semaphores, in.readSemaphore); err != nil {
 		return nil, err
 	}
-	if err := repeat(header.absentees, in.restoreAbsentee); err != nil {
+	if err := repeat(header.absentees, in.readAbsentee); err != nil {
 		return nil, err
 	}
 
@@ -136,7 +136,7 @@ func (in *restorer) restoreState(version int) (*snapshotHeader, error) {
 }
 
 // readEnd verifies the checksum, and that nothing follows it.
-func (in *restorer) readEnd() error {
+func (in *snapshotReader) readEnd() error {
 	computed := in.sum
 	stored, err := in.readU32()
 	if err != nil {
@@ -156,8 +156,8 @@ func (in *restorer) readEnd() error {
 	return nil
 }
 
-func (in *restorer) readVersion() (int, error) {
-	prefix, err := in.read(int64(len(snapshotMagic) + 1))
+func (in *snapshotReader) readVersion() (int, error) {
+	prefix, err := in.readBytes(int64(len(snapshotMagic) + 1))
 	if err != nil {
 		return 0, err
 	}
@@ -168,7 +168,7 @@ func (in *restorer) readVersion() (int, error) {
 	return version, checkVersion(version)
 }
 
-func (in *restorer) restoreHeader() (*snapshotHeader, error) {
+func (in *snapshotReader) readHeader() (*snapshotHeader, error) {
 	h := new(snapshotHeader)
 	if err := in.readMessage(h); err != nil {
 		return nil, err
@@ -199,7 +199,7 @@ func (in *restorer) restoreHeader() (*snapshotHeader, error) {
 	return h, nil
 }
 
-func (in *restorer) restoreSemaphore() error {
+func (in *snapshotReader) readSemaphore() error {
 	h := new(semaphoreHeader)
 	if err := in.readMessage(h); err != nil {
 		return err
@@ -217,7 +217,7 @@ func (in *restorer) restoreSemaphore() error {
 		sem.rec.scheduler = sc
 		in.state.countMemory(sem, schedulerBytes)
 	}
-	if err := in.restoreItems(sem, h); err != nil {
+	if err := in.readItems(sem, h); err != nil {
 		return fmt.Errorf("semaphore %q: %w", h.name, err)
 	}
 	return nil
@@ -264,20 +264,20 @@ func (s *State) checkHeader(h *semaphoreHeader) error {
 	return nil
 }
 
-func (in *restorer) restoreItems(sem *semState, h *semaphoreHeader) error {
-	if err := repeat(h.quarantined, func() error { return in.restoreQuarantined(sem) }); err != nil {
+func (in *snapshotReader) readItems(sem *semState, h *semaphoreHeader) error {
+	if err := repeat(h.quarantined, func() error { return in.readQuarantined(sem) }); err != nil {
 		return err
 	}
-	if err := repeat(h.grants, func() error { return in.restoreGrant(sem) }); err != nil {
+	if err := repeat(h.grants, func() error { return in.readGrant(sem) }); err != nil {
 		return err
 	}
-	if err := repeat(h.waiters, func() error { return in.restoreWaiter(sem) }); err != nil {
+	if err := repeat(h.waiters, func() error { return in.readWaiter(sem) }); err != nil {
 		return err
 	}
-	return repeat(h.groups, func() error { return in.restoreGroup(sem) })
+	return repeat(h.groups, func() error { return in.readGroup(sem) })
 }
 
-func (in *restorer) restoreQuarantined(sem *semState) error {
+func (in *snapshotReader) readQuarantined(sem *semState) error {
 	var q quarantined
 	if err := in.readMessage(&q); err != nil {
 		return err
@@ -300,7 +300,7 @@ func (s *State) addStoredQuarantined(sem *semState, q quarantined) error {
 	return nil
 }
 
-func (in *restorer) restoreGrant(sem *semState) error {
+func (in *snapshotReader) readGrant(sem *semState) error {
 	var item grantMessage
 	if err := in.readMessage(&item); err != nil {
 		return err
@@ -352,7 +352,7 @@ func validSlots(ranges []semaphore.Range) bool {
 	return 0 < len(ranges) && len(ranges) <= semaphore.MaxRanges
 }
 
-func (in *restorer) restoreWaiter(sem *semState) error {
+func (in *snapshotReader) readWaiter(sem *semState) error {
 	w := new(waiter)
 	if err := in.readMessage(&w.storedWaiter); err != nil {
 		return err
@@ -383,7 +383,7 @@ func (in *restorer) restoreWaiter(sem *semState) error {
 	return nil
 }
 
-func (in *restorer) restoreGroup(sem *semState) error {
+func (in *snapshotReader) readGroup(sem *semState) error {
 	var g storedGroup
 	if err := in.readMessage(&g); err != nil {
 		return err
@@ -410,7 +410,7 @@ func (in *restorer) restoreGroup(sem *semState) error {
 	return nil
 }
 
-func (in *restorer) restoreAbsentee() error {
+func (in *snapshotReader) readAbsentee() error {
 	s := in.state
 	a := new(absentee)
 	if err := in.readMessage(&a.storedAbsentee); err != nil {
@@ -439,7 +439,7 @@ func (in *restorer) restoreAbsentee() error {
 }
 
 // completeSemaphore derives the slots, the groups and the deadline of sem from its items.
-func (in *restorer) completeSemaphore(sem *semState) error {
+func (in *snapshotReader) completeSemaphore(sem *semState) error {
 	taken := make([]semaphore.Range, 0, sem.grants.len())
 	for _, g := range sem.grants.heap {
 		taken = append(taken, g.slots()...)
@@ -475,7 +475,7 @@ func (in *restorer) completeSemaphore(sem *semState) error {
 
 // completeGroups assigns the permits, waiters and absentees of sem to their groups. It bypasses State.updateGroup,
 // which would change their turns.
-func (in *restorer) completeGroups(sem *semState) error {
+func (in *snapshotReader) completeGroups(sem *semState) error {
 	sc := sem.rec.scheduler
 	// update is the stand-in for updateGroup. If the snapshot lacks the group, it sets err.
 	var err error

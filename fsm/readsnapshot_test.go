@@ -37,8 +37,8 @@ func sampleState(t testing.TB) *State {
 	return s
 }
 
-// FuzzRestore checks that a snapshot with a correct checksum gives an error or a state that passes check.
-func FuzzRestore(f *testing.F) {
+// FuzzReadSnapshot checks that a snapshot with a correct checksum gives an error or a state that passes check.
+func FuzzReadSnapshot(f *testing.F) {
 	whole := snapshotOf(f, sampleState(f))
 	f.Add(whole)
 	f.Add(snapshotOf(f, New()))
@@ -58,17 +58,17 @@ func FuzzRestore(f *testing.F) {
 		}
 		var s *State
 		var err error
-		if n := allocated(func() { s, err = Restore(bytes.NewReader(data)) }); n > 1<<20+uint64(len(data))*1024 {
+		if n := allocated(func() { s, err = ReadSnapshot(bytes.NewReader(data)) }); n > 1<<20+uint64(len(data))*1024 {
 			t.Errorf("got %d bytes allocated for a snapshot of %d", n, len(data))
 		}
 		if err != nil {
 			return
 		}
 		if err := s.check(); err != nil {
-			t.Fatalf("Restore accepted an invalid state: %v", err)
+			t.Fatalf("ReadSnapshot accepted an invalid state: %v", err)
 		}
 		if again := snapshotOf(t, s); !bytes.Equal(again, data) {
-			t.Errorf("got %x, want the bytes restored from, %x", again, data)
+			t.Errorf("got %x, want the bytes that were read, %x", again, data)
 		}
 		applyAll(t, s, s.Now().add(1_000_000), everyRequest()...)
 	})
@@ -76,36 +76,36 @@ func FuzzRestore(f *testing.F) {
 
 func TestDamagedSnapshotIsAnError(t *testing.T) {
 	whole := snapshotOf(t, sampleState(t))
-	restored(t, whole)
+	mustReadSnapshot(t, whole)
 	for n := range whole {
-		if _, err := Restore(bytes.NewReader(whole[:n])); err == nil {
+		if _, err := ReadSnapshot(bytes.NewReader(whole[:n])); err == nil {
 			t.Errorf("the first %d of %d bytes were accepted", n, len(whole))
 		}
 		damaged := bytes.Clone(whole)
 		damaged[n] ^= 1
-		if _, err := Restore(bytes.NewReader(damaged)); err == nil {
+		if _, err := ReadSnapshot(bytes.NewReader(damaged)); err == nil {
 			t.Errorf("byte %d changed, and the snapshot was accepted", n)
 		}
 	}
-	if _, err := Restore(bytes.NewReader(append(bytes.Clone(whole), 0))); err == nil {
+	if _, err := ReadSnapshot(bytes.NewReader(append(bytes.Clone(whole), 0))); err == nil {
 		t.Error("a trailing byte was accepted")
 	}
 }
 
-func TestRestoreDoesNotBufferTheSnapshot(t *testing.T) {
+func TestReadSnapshotDoesNotBufferItsInput(t *testing.T) {
 	s := withHolders(t, 0, 0)
 	for i := range 10_000 {
 		applyAll(t, s, 0, semaphore.Acquire{Key: "k", Holder: fmt.Sprint(i), Label: strings.Repeat("x", 1000), Permits: 1})
 	}
 	data := snapshotOf(t, s)
-	restored(t, data)
+	mustReadSnapshot(t, data)
 	// The new state is about as large as the snapshot. A second copy would double that.
-	if got, limit := allocated(func() { Restore(bytes.NewReader(data)) }), uint64(len(data))*3/2; got > limit {
+	if got, limit := allocated(func() { ReadSnapshot(bytes.NewReader(data)) }), uint64(len(data))*3/2; got > limit {
 		t.Errorf("got %d bytes allocated for a snapshot of %d, want at most %d", got, len(data), limit)
 	}
 }
 
-func TestRestoreReadsItemsOfAnySize(t *testing.T) {
+func TestReadSnapshotAcceptsItemsOfAnySize(t *testing.T) {
 	const ranges = flushSize // their encoding exceeds the buffers
 	s := withHolders(t, 2*ranges, time.Hour)
 	var requests []semaphore.Request
@@ -121,16 +121,16 @@ func TestRestoreReadsItemsOfAnySize(t *testing.T) {
 			semaphore.Acquire{Key: key, Holder: long[1:], Label: long, Permits: 1, Wait: time.Hour})
 	}
 	want := snapshotOf(t, s)
-	got, err := Restore(iotest.HalfReader(bytes.NewReader(want)))
+	got, err := ReadSnapshot(iotest.HalfReader(bytes.NewReader(want)))
 	if err != nil || !bytes.Equal(snapshotOf(t, got), want) {
-		t.Errorf("the restored state differs (error %v)", err)
+		t.Errorf("the state that was read differs (error %v)", err)
 	}
 }
 
-func TestRestoreReturnsReadErrors(t *testing.T) {
+func TestReadSnapshotReturnsReadErrors(t *testing.T) {
 	data, want := snapshotOf(t, withHolders(t, 10_000, time.Hour)), errors.New("disk failure")
 	for _, n := range []int{0, len(data) / 2, len(data)} {
-		if _, err := Restore(io.MultiReader(bytes.NewReader(data[:n]), iotest.ErrReader(want))); !errors.Is(err, want) {
+		if _, err := ReadSnapshot(io.MultiReader(bytes.NewReader(data[:n]), iotest.ErrReader(want))); !errors.Is(err, want) {
 			t.Errorf("after %d bytes: got %v, want %v", n, err, want)
 		}
 	}
