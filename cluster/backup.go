@@ -57,10 +57,10 @@ func (m *stateMachine) snapshotAfter(number uint64) *fsm.Snapshot {
 	return m.state.Snapshot()
 }
 
-// Restore loads one chunk of a backup, and reports whether the restore is complete. See [fsm.LoadChunk]. The chunks of
+// Restore loads one chunk of a backup, and reports whether the restore is complete. See [fsm.RestoreChunk]. The chunks of
 // one restore may go to different nodes.
 func (n *Node) Restore(id, chunk string, force bool) (done bool, err error) {
-	reply := n.Do([]semaphore.Request{fsm.LoadChunk{ID: id, Chunk: chunk, Force: force}})[0]
+	reply := n.Do([]semaphore.Request{fsm.RestoreChunk{ID: id, Chunk: chunk, Force: force}})[0]
 	if isUncertain(reply.Err) {
 		return false, errChunkUncertain
 	}

@@ -49,8 +49,8 @@ func sampleChunks(t *testing.T) (chunks []string) {
 	return chunks
 }
 
-// load sends chunks to a node, and retries as a client does. It reports whether the restore is complete.
-func (f *testCluster) load(name string, chunks ...string) (done bool) {
+// restore sends chunks to a node, and retries as a client does. It reports whether the restore is complete.
+func (f *testCluster) restore(name string, chunks ...string) (done bool) {
 	f.t.Helper()
 	for _, chunk := range chunks {
 		testutil.Await(f.t, func() (err error) {
@@ -118,7 +118,7 @@ func TestRestoreSurvivesRestartsAndSnapshots(t *testing.T) {
 	f.acquire("old")
 
 	// c gets the first half in a snapshot. a and b restart with it.
-	f.load("a", chunks[:2]...)
+	f.restore("a", chunks[:2]...)
 	f.copyState("a", "c", "b")
 	f.start("b")
 	f.postponeChecksums()
@@ -126,7 +126,7 @@ func TestRestoreSurvivesRestartsAndSnapshots(t *testing.T) {
 
 	// b misses the end.
 	f.stop("b")
-	if !f.load("c", chunks[1:]...) {
+	if !f.restore("c", chunks[1:]...) {
 		t.Fatal("the last chunk has not completed the restore")
 	}
 	f.start("b")
@@ -158,7 +158,7 @@ func TestRestoreEndsWaitsOnEveryNode(t *testing.T) {
 		})
 	}
 
-	f.load("a", chunks...)
+	f.restore("a", chunks...)
 
 	for range f.nodes {
 		select {

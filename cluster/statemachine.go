@@ -208,8 +208,8 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 
 // Restore implements raft.FSM. Despite its name, it reads a snapshot and has nothing to do with backups.
 //
-// It drops the old state first, so that two states are never in memory. An error is
-// therefore fatal, but it is unlikely: the snapshot store has already verified the checksum.
+// It drops the old state first, so that two states are never in memory. An error is therefore fatal, but it is unlikely:
+// the snapshot store has already verified the checksum.
 func (m *stateMachine) Restore(r io.ReadCloser) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -169,8 +169,8 @@ func (s *State) execute(request semaphore.Request) semaphore.Reply {
 		return s.revoke(&req)
 	case Resume:
 		return s.resume(&req)
-	case LoadChunk:
-		return s.loadChunk(&req)
+	case RestoreChunk:
+		return s.restoreChunk(&req)
 	case StoreTemplates:
 		return s.storeTemplates(&req)
 	case Noop:

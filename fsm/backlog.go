@@ -43,7 +43,7 @@ func defaultBudgets() budgets {
 
 // sweep works on the backlog. Each part has its own budget, so that none can starve another.
 func (s *State) sweep() {
-	s.expireLoad()
+	s.expireRestore()
 
 	s.steps = s.budgets.sweep
 	s.markLostWaiters()

@@ -8,7 +8,7 @@ import (
 )
 
 // Backup is the part of a snapshot that makes sense in another cluster, or at another time: the semaphores with their
-// groups, quarantines and grants. Waiters, sessions and nodes are left out. load.go reads it.
+// groups, quarantines and grants. Waiters, sessions and nodes are left out. restorebackup.go reads it.
 type Backup struct {
 	snapshot *Snapshot
 	created  time.Time

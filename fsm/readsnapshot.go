@@ -95,14 +95,14 @@ func (in *snapshotReader) readAll() (*State, error) {
 	}
 	state := in.state
 
-	if header.load != nil {
+	if header.restore != nil {
 		if _, err := in.readState(version); err != nil {
-			return nil, fmt.Errorf("load: %w", err)
+			return nil, fmt.Errorf("restore: %w", err)
 		}
 		if in.state.stats.Waiters > 0 || in.state.absent.all.Len() > 0 {
-			return nil, errors.New("load with waiters")
+			return nil, errors.New("restore with waiters")
 		}
-		state.load = &load{storedLoad: *header.load, state: in.state}
+		state.restore = &pendingRestore{storedRestore: *header.restore, state: in.state}
 	}
 	if err := in.readEnd(); err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (in *snapshotReader) readAll() (*State, error) {
 	return state, nil
 }
 
-// readState sets in.state to the next state in the snapshot, without its load.
+// readState sets in.state to the next state in the snapshot, without its restore.
 func (in *snapshotReader) readState(version int) (*snapshotHeader, error) {
 	in.state = New()
 	in.state.version = version

@@ -36,7 +36,7 @@ func everyRequest() []semaphore.Request {
 		CancelWait{Key: "k", Holder: "h", Ticket: ticket},
 		Revoke{Key: "k", Holder: "h", Ticket: ticket},
 		Noop{},
-		LoadChunk{ID: "id", Chunk: "\x00\xff", Force: true},
+		RestoreChunk{ID: "id", Chunk: "\x00\xff", Force: true},
 		semaphore.Position{Key: "k", Holder: "h"},
 		semaphore.Acquire{Key: "m", Holder: "o", Permits: 1, Wait: time.Hour, Group: "g", Owner: "p1"},
 		semaphore.Cancel{Key: "m", Holder: "o", Owner: "p1"},

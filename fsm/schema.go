@@ -80,7 +80,7 @@ type requestMessage struct {
 	Revoke         *Revoke              `msg:"16"`
 	Resume         *Resume              `msg:"17"`
 	Noop           *Noop                `msg:"18"`
-	LoadChunk      *LoadChunk           `msg:"20"`
+	RestoreChunk   *RestoreChunk        `msg:"20"`
 	StoreTemplates *StoreTemplates      `msg:"19"`
 }
 
@@ -122,10 +122,10 @@ type Resume struct {
 // sequence number. A session executes each number only once, so the original cannot be executed after the Noop.
 type Noop struct{}
 
-// LoadChunk is one step of restoring a backup; see load.go. The reply is 1 if the chunk was the last one and the backup
-// has replaced the semaphores, and 0 if more chunks must follow. LoadChunk is idempotent, even across nodes. After an
-// error, the restore has changed nothing, and must start again with a new ID.
-type LoadChunk struct {
+// RestoreChunk is one step of restoring a backup; see restorebackup.go. The reply is 1 if the chunk was the last one
+// and the backup has replaced the semaphores, and 0 if more chunks must follow. RestoreChunk is idempotent, even across
+// nodes. After an error, the restore has changed nothing, and must start again with a new ID.
+type RestoreChunk struct {
 	ID    string `msg:"1"` // chosen by the client; the same for all chunks of one restore
 	Chunk string `msg:"2"` // see package backupfile
 	Force bool   `msg:"3"` // restore even if permits are held
@@ -157,24 +157,24 @@ type snapshotHeader struct {
 	semaphores  int `msg:"semaphores"` // number of semaphoreHeaders that follow, each with its items
 	absentees   int `msg:"absentees"`  // number of storedAbsentees that follow the semaphores
 
-	// If load is set, the state of that load follows the absentees, starting with its own snapshotHeader.
-	load *storedLoad `msg:"load"`
+	// If restore is set, the state of that restore follows the absentees, starting with its own snapshotHeader.
+	restore *storedRestore `msg:"restore"`
 }
 
-// storedLoad is the progress of a restore. See load.go.
-type storedLoad struct {
-	id string `msg:"1"` // LoadChunk.ID
+// storedRestore is the progress of a restore. See restorebackup.go.
+type storedRestore struct {
+	id string `msg:"1"` // RestoreChunk.ID
 	// index and checksum are the backupfile.Position of the next chunk.
 	index    uint32 `msg:"2"`
 	checksum uint32 `msg:"3"`
-	// deadline is when the load is dropped, unless that chunk has arrived.
+	// deadline is when the restore is dropped, unless that chunk has arrived.
 	deadline Time `msg:"4"`
 }
 
 // storedState is the part of State that does not belong to one semaphore.
 type storedState struct {
 	// now is the time of the last entry. It and all other times in the state are the cluster clock minus clockOffset.
-	// Invariant: it is less than never, and decreases only when a backup is loaded.
+	// Invariant: it is less than never, and decreases only when a backup is restored.
 	now Time `msg:"1"`
 	// lastToken is the highest token or MINTOKEN of any semaphore.
 	lastToken int64 `msg:"2"`
@@ -188,10 +188,10 @@ type storedState struct {
 	losses []loss `msg:"7"`
 	// lastLoss is the serial number of the latest loss.
 	lastLoss uint64 `msg:"8"`
-	// clockOffset is the cluster clock minus now, in microseconds. It is 0 until a backup is loaded.
+	// clockOffset is the cluster clock minus now, in microseconds. It is 0 until a backup is restored.
 	clockOffset int64 `msg:"9"`
-	// lastLoad is the ID of the latest load that was completed, or "".
-	lastLoad string `msg:"10"`
+	// lastRestore is the ID of the latest restore that was completed, or "".
+	lastRestore string `msg:"10"`
 }
 
 // loss records that a process was declared lost. It disconnects the waiters that the process had at that time.
@@ -503,7 +503,7 @@ type storedAbsentee struct {
 	until Time `msg:"6"`
 }
 
-// Backups (backup.go, load.go).
+// Backups (backup.go, restorebackup.go).
 
 // backupItem is one item of a backup. One field is set. All but a semaphore belong to the semaphore before them.
 type backupItem struct {

@@ -138,103 +138,6 @@ func (z *CancelWait) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z LoadChunk) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
-	_ = zb0001Mask
-	if z.ID == "" {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if z.Chunk == "" {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if z.Force == false {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "1"
-			o = append(o, 0xa1, 0x31)
-			o = msgp.AppendString(o, z.ID)
-		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "2"
-			o = append(o, 0xa1, 0x32)
-			o = msgp.AppendString(o, z.Chunk)
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "3"
-			o = append(o, 0xa1, 0x33)
-			o = msgp.AppendBool(o, z.Force)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *LoadChunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "1":
-			z.ID, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ID")
-				return
-			}
-		case "2":
-			z.Chunk, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Chunk")
-				return
-			}
-		case "3":
-			z.Force, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Force")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z LoadChunk) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Chunk) + 2 + msgp.BoolSize
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z *Nodes) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 2
@@ -376,6 +279,103 @@ func (z *Noop) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z Noop) Msgsize() (s int) {
 	s = 1
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z RestoreChunk) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.ID == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Chunk == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Force == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "1"
+			o = append(o, 0xa1, 0x31)
+			o = msgp.AppendString(o, z.ID)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "2"
+			o = append(o, 0xa1, 0x32)
+			o = msgp.AppendString(o, z.Chunk)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "3"
+			o = append(o, 0xa1, 0x33)
+			o = msgp.AppendBool(o, z.Force)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *RestoreChunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "1":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "2":
+			z.Chunk, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Chunk")
+				return
+			}
+		case "3":
+			z.Force, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Force")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z RestoreChunk) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Chunk) + 2 + msgp.BoolSize
 	return
 }
 
@@ -7222,7 +7222,7 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.LoadChunk == nil {
+	if z.RestoreChunk == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
@@ -9047,22 +9047,22 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "20"
 			o = append(o, 0xa2, 0x32, 0x30)
-			if z.LoadChunk == nil {
+			if z.RestoreChunk == nil {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
 				zb0043Len := uint32(3)
 				var zb0043Mask uint8 /* 3 bits */
 				_ = zb0043Mask
-				if z.LoadChunk.ID == "" {
+				if z.RestoreChunk.ID == "" {
 					zb0043Len--
 					zb0043Mask |= 0x1
 				}
-				if z.LoadChunk.Chunk == "" {
+				if z.RestoreChunk.Chunk == "" {
 					zb0043Len--
 					zb0043Mask |= 0x2
 				}
-				if z.LoadChunk.Force == false {
+				if z.RestoreChunk.Force == false {
 					zb0043Len--
 					zb0043Mask |= 0x4
 				}
@@ -9074,17 +9074,17 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					if (zb0043Mask & 0x1) == 0 { // if not omitted
 						// string "1"
 						o = append(o, 0xa1, 0x31)
-						o = msgp.AppendString(o, z.LoadChunk.ID)
+						o = msgp.AppendString(o, z.RestoreChunk.ID)
 					}
 					if (zb0043Mask & 0x2) == 0 { // if not omitted
 						// string "2"
 						o = append(o, 0xa1, 0x32)
-						o = msgp.AppendString(o, z.LoadChunk.Chunk)
+						o = msgp.AppendString(o, z.RestoreChunk.Chunk)
 					}
 					if (zb0043Mask & 0x4) == 0 { // if not omitted
 						// string "3"
 						o = append(o, 0xa1, 0x33)
-						o = msgp.AppendBool(o, z.LoadChunk.Force)
+						o = msgp.AppendBool(o, z.RestoreChunk.Force)
 					}
 				}
 			}
@@ -11683,47 +11683,47 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					return
 				}
-				z.LoadChunk = nil
+				z.RestoreChunk = nil
 			} else {
-				if z.LoadChunk == nil {
-					z.LoadChunk = new(LoadChunk)
+				if z.RestoreChunk == nil {
+					z.RestoreChunk = new(RestoreChunk)
 				}
 				var zb0044 uint32
 				zb0044, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "LoadChunk")
+					err = msgp.WrapError(err, "RestoreChunk")
 					return
 				}
 				for zb0044 > 0 {
 					zb0044--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "LoadChunk")
+						err = msgp.WrapError(err, "RestoreChunk")
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "1":
-						z.LoadChunk.ID, bts, err = msgp.ReadStringBytes(bts)
+						z.RestoreChunk.ID, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "LoadChunk", "ID")
+							err = msgp.WrapError(err, "RestoreChunk", "ID")
 							return
 						}
 					case "2":
-						z.LoadChunk.Chunk, bts, err = msgp.ReadStringBytes(bts)
+						z.RestoreChunk.Chunk, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "LoadChunk", "Chunk")
+							err = msgp.WrapError(err, "RestoreChunk", "Chunk")
 							return
 						}
 					case "3":
-						z.LoadChunk.Force, bts, err = msgp.ReadBoolBytes(bts)
+						z.RestoreChunk.Force, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "LoadChunk", "Force")
+							err = msgp.WrapError(err, "RestoreChunk", "Force")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "LoadChunk")
+							err = msgp.WrapError(err, "RestoreChunk")
 							return
 						}
 					}
@@ -12555,10 +12555,10 @@ func (z *requestMessage) Msgsize() (s int) {
 		s += 1
 	}
 	s += 3
-	if z.LoadChunk == nil {
+	if z.RestoreChunk == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 2 + msgp.StringPrefixSize + len(z.LoadChunk.ID) + 2 + msgp.StringPrefixSize + len(z.LoadChunk.Chunk) + 2 + msgp.BoolSize
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.RestoreChunk.ID) + 2 + msgp.StringPrefixSize + len(z.RestoreChunk.Chunk) + 2 + msgp.BoolSize
 	}
 	s += 3
 	if z.StoreTemplates == nil {
@@ -15457,7 +15457,7 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.lastLoad == "" {
+	if z.lastRestore == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
@@ -15469,7 +15469,7 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.load == nil {
+	if z.restore == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
@@ -15540,7 +15540,7 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "10"
 			o = append(o, 0xa2, 0x31, 0x30)
-			o = msgp.AppendString(o, z.lastLoad)
+			o = msgp.AppendString(o, z.lastRestore)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "semaphores"
@@ -15553,14 +15553,14 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.absentees)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
-			// string "load"
-			o = append(o, 0xa4, 0x6c, 0x6f, 0x61, 0x64)
-			if z.load == nil {
+			// string "restore"
+			o = append(o, 0xa7, 0x72, 0x65, 0x73, 0x74, 0x6f, 0x72, 0x65)
+			if z.restore == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.load.MarshalMsg(o)
+				o, err = z.restore.MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "load")
+					err = msgp.WrapError(err, "restore")
 					return
 				}
 			}
@@ -15672,9 +15672,9 @@ func (z *snapshotHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "10":
-			z.lastLoad, bts, err = msgp.ReadStringBytes(bts)
+			z.lastRestore, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "lastLoad")
+				err = msgp.WrapError(err, "lastRestore")
 				return
 			}
 		case "semaphores":
@@ -15689,20 +15689,20 @@ func (z *snapshotHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "absentees")
 				return
 			}
-		case "load":
+		case "restore":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
 				if err != nil {
 					return
 				}
-				z.load = nil
+				z.restore = nil
 			} else {
-				if z.load == nil {
-					z.load = new(storedLoad)
+				if z.restore == nil {
+					z.restore = new(storedRestore)
 				}
-				bts, err = z.load.UnmarshalMsg(bts)
+				bts, err = z.restore.UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "load")
+					err = msgp.WrapError(err, "restore")
 					return
 				}
 			}
@@ -15728,11 +15728,11 @@ func (z *snapshotHeader) Msgsize() (s int) {
 	for za0002 := range z.losses {
 		s += z.losses[za0002].Msgsize()
 	}
-	s += 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.lastLoad) + 11 + msgp.IntSize + 10 + msgp.IntSize + 5
-	if z.load == nil {
+	s += 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.lastRestore) + 11 + msgp.IntSize + 10 + msgp.IntSize + 8
+	if z.restore == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.load.Msgsize()
+		s += z.restore.Msgsize()
 	}
 	return
 }
@@ -16256,7 +16256,7 @@ func (z *storedGroup) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *storedLoad) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *storedRestore) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(4)
@@ -16308,7 +16308,7 @@ func (z *storedLoad) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *storedLoad) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *storedRestore) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -16366,7 +16366,7 @@ func (z *storedLoad) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *storedLoad) Msgsize() (s int) {
+func (z *storedRestore) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.id) + 2 + msgp.Uint32Size + 2 + msgp.Uint32Size + 2 + msgp.Int64Size
 	return
 }

@@ -13,7 +13,7 @@ import (
 // The format of a snapshot, in the notation of codec.go:
 //
 //	snapshotMagic | version u8 | state | CRC-32C u32
-//	state: snapshotHeader message | semaphores by ID | absentees, oldest first | the state of a load, if there is one
+//	state: snapshotHeader message | semaphores by ID | absentees, oldest first | the state of a restore, if there is one
 //
 // A semaphore is a semaphoreHeader message, followed by one message for each of its items. So neither the writer nor
 // the reader needs more than one item in memory. Indexes and other derived data are omitted.
@@ -31,8 +31,8 @@ type Snapshot struct {
 	absent  *btree.Map[uint64, *absentee]
 
 	// These are nil unless a restore is in progress.
-	load   *storedLoad
-	loaded *Snapshot
+	restore  *storedRestore
+	restored *Snapshot
 }
 
 // Snapshot returns the current state in constant time. It starts a new epoch: records, grants and waiters of
@@ -43,9 +43,9 @@ func (s *State) Snapshot() *Snapshot {
 	state.sessions = slices.Clone(s.sessions) // Apply modifies them in place
 	state.losses = slices.Clone(s.losses)
 	sn := &Snapshot{version: s.version, state: state, records: s.records.Copy(), absent: s.absent.all.Copy()}
-	if s.load != nil {
-		sn.load = new(s.load.storedLoad)
-		sn.loaded = s.load.state.Snapshot()
+	if s.restore != nil {
+		sn.restore = new(s.restore.storedRestore)
+		sn.restored = s.restore.state.Snapshot()
 	}
 	return sn
 }
@@ -54,7 +54,7 @@ func (s *State) Snapshot() *Snapshot {
 func (sn *Snapshot) Release() {
 	sn.records = nil
 	sn.absent = nil
-	sn.loaded = nil
+	sn.restored = nil
 }
 
 // WriteTo writes the snapshot. The bytes depend only on the applied log. It can be called more than once.
@@ -110,7 +110,7 @@ func (out *snapshotWriter) flush() {
 }
 
 func (out *snapshotWriter) writeState(sn *Snapshot) {
-	out.write(&snapshotHeader{storedState: sn.state, semaphores: sn.records.Len(), absentees: sn.absent.Len(), load: sn.load})
+	out.write(&snapshotHeader{storedState: sn.state, semaphores: sn.records.Len(), absentees: sn.absent.Len(), restore: sn.restore})
 
 	sn.records.Scan(func(_ uint64, rec *record) bool {
 		out.writeSemaphore(rec)
@@ -118,8 +118,8 @@ func (out *snapshotWriter) writeState(sn *Snapshot) {
 	})
 	sn.absent.Scan(func(_ uint64, a *absentee) bool { return out.write(&a.storedAbsentee) })
 
-	if sn.loaded != nil {
-		out.writeState(sn.loaded)
+	if sn.restored != nil {
+		out.writeState(sn.restored)
 	}
 }
 

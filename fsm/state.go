@@ -18,7 +18,7 @@ type State struct {
 	version int
 	records btree.Map[uint64, *record] // by ID
 	absent  absentees
-	load    *load // nil unless a restore is in progress
+	restore *pendingRestore // nil unless a restore is in progress
 
 	// Derived from the records.
 
@@ -36,7 +36,7 @@ type State struct {
 	// epoch is the number of snapshots taken, and implements copy-on-write. Each record, grant and waiter notes the
 	// epoch in which it was created. One from an earlier epoch may be part of a snapshot.
 	// Invariant: only objects of the current epoch are modified. The others are copied first.
-	// Invariant: the state of a load has the same epoch, because its objects move here when the load is complete.
+	// Invariant: the state of a restore has the same epoch, because its objects move here when the restore is complete.
 	epoch uint32
 	// budgets is defaultBudgets, unless a test lowers them.
 	budgets budgets
@@ -84,8 +84,8 @@ func (s *State) NextDeadline() (Time, bool) {
 	if len(s.due) > 0 {
 		next = s.due[0].next
 	}
-	if s.load != nil {
-		next = min(next, s.load.deadline)
+	if s.restore != nil {
+		next = min(next, s.restore.deadline)
 	}
 	if next == never {
 		return 0, false

@@ -31,7 +31,7 @@ func requestsOf(t fataler, file []byte, id string, force bool) (requests []semap
 		if err != nil {
 			t.Fatalf("read backup: %v", err)
 		}
-		requests = append(requests, LoadChunk{ID: id, Chunk: string(chunk.Data), Force: force})
+		requests = append(requests, RestoreChunk{ID: id, Chunk: string(chunk.Data), Force: force})
 	}
 	return requests
 }
@@ -144,11 +144,11 @@ func TestLaterTokensExceedThoseOfBothStates(t *testing.T) {
 	}
 }
 
-func TestHeldPermitsPreventALoadUnlessItIsForced(t *testing.T) {
+func TestHeldPermitsPreventARestoreUnlessItIsForced(t *testing.T) {
 	file := backupOf(t, withKey(t, "saved").s)
 	n := withKey(t, "k")
 
-	// The permit is taken after the load has begun.
+	// The permit is taken after the restore has begun.
 	last := n.begin(0, requestsOf(t, file, "first", false))
 	n.grant(n.at(0, acquire("h", 1, 0, 0)))
 	wantCode(t, n.at(0, last), semaphore.CodeInUse)
@@ -165,7 +165,7 @@ func TestHeldPermitsPreventALoadUnlessItIsForced(t *testing.T) {
 	wantNumber(t, n.at(0, semaphore.Renew{Key: "k", Holder: "h"}), 0)
 }
 
-func TestLoadKeepsSessionsNodesAndCounters(t *testing.T) {
+func TestRestoreKeepsSessionsNodesAndCounters(t *testing.T) {
 	n := withKey(t, "k")
 	n.s.SetNodes([]string{"n1", "removed"})
 	n.s.SetNodes([]string{"n1"})
@@ -180,7 +180,7 @@ func TestLoadKeepsSessionsNodesAndCounters(t *testing.T) {
 	}
 }
 
-func TestLoadTellsEveryWaiterToRetry(t *testing.T) {
+func TestRestoreTellsEveryWaiterToRetry(t *testing.T) {
 	s := New()
 	waiters := 0
 	for key, size := range []int{1, semaphore.MaxCount - 1, 2*semaphore.MaxCount + 1, 3} {
@@ -234,14 +234,14 @@ func TestRepeatedChunksAreSkipped(t *testing.T) {
 	}
 }
 
-func TestAbandonedLoadIsReplacedOrDropped(t *testing.T) {
+func TestAbandonedRestoreIsReplacedOrDropped(t *testing.T) {
 	file := backupOf(t, withKey(t, "saved").s)
 	n := withKey(t, "k")
 	replaced := n.begin(0, requestsOf(t, file, "first", false))
 	abandoned := n.begin(1, requestsOf(t, file, "second", false))
 	wantCode(t, n.at(2, replaced), semaphore.CodeConflict)
 
-	deadline := 1 + loadTimeout.Milliseconds()
+	deadline := 1 + restoreTimeout.Milliseconds()
 	if next, _ := n.s.NextDeadline(); next != Time(deadline*1000) {
 		t.Errorf("got the deadline %d µs, want %d ms", next, deadline)
 	}
@@ -261,7 +261,7 @@ func fileOf(summary backupfile.Summary, items []byte) []byte {
 func TestRejectedBackupChangesNothing(t *testing.T) {
 	large := requestsOf(t, backupOf(t, withHolders(t, 3000, time.Hour)), "id", true)
 	other := requestsOf(t, backupOf(t, withHolders(t, 3000, time.Minute)), "id", true)
-	damaged := large[1].(LoadChunk)
+	damaged := large[1].(RestoreChunk)
 	damaged.Chunk = damaged.Chunk[:len(damaged.Chunk)-1]
 	with := func(summary backupfile.Summary, items string) []semaphore.Request {
 		return requestsOf(t, fileOf(summary, []byte(items)), "id", true)
@@ -298,8 +298,8 @@ func TestRejectedBackupChangesNothing(t *testing.T) {
 			}
 			wantCode(t, replies[first:first+1], tc.want)
 			n.wantKeys("old")
-			if n.s.load != nil {
-				t.Error("the load still takes memory")
+			if n.s.restore != nil {
+				t.Error("the restore still takes memory")
 			}
 		})
 	}
@@ -409,9 +409,9 @@ func contents(s *State) (lines []string) {
 	return lines
 }
 
-// The backup of a random state is loaded into another, between random entries. One replica restarts from a snapshot
+// The backup of a random state is restored into another, between random entries. One replica restarts from a snapshot
 // after each entry, and another keeps snapshots open.
-func TestLoadGivesTheSameStateOnAllReplicas(t *testing.T) {
+func TestRestoreGivesTheSameStateOnAllReplicas(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := newGenerator(NewestVersion, rapidIntN(rt))
 		source := withBudgets(New(), drawBudgets(g))
@@ -446,7 +446,7 @@ func TestLoadGivesTheSameStateOnAllReplicas(t *testing.T) {
 				e.Connect("n0", 99, testGrace)
 				e.Add(batchOf(99, nextNumber(s, 99), limits, request))
 				if err := mustApply(rt, s, e.Seal(g.clock, 0), wantAll).Batches[0].Replies[0].Err; err != nil {
-					rt.Fatalf("load: %v", err)
+					rt.Fatalf("restore: %v", err)
 				}
 			})
 		}
@@ -467,11 +467,11 @@ func TestLoadGivesTheSameStateOnAllReplicas(t *testing.T) {
 	})
 }
 
-// FuzzLoad checks that items with correct checksums are rejected, or give a state from which a node can restart.
-func FuzzLoad(f *testing.F) {
+// FuzzRestore checks that items with correct checksums are rejected, or give a state from which a node can restart.
+func FuzzRestore(f *testing.F) {
 	source := sampleState(f)
 	summary := source.Snapshot().Backup(time.UnixMilli(1)).Summary()
-	chunk, err := backupfile.ParseChunk([]byte(requestsOf(f, backupOf(f, source), "id", true)[1].(LoadChunk).Chunk))
+	chunk, err := backupfile.ParseChunk([]byte(requestsOf(f, backupOf(f, source), "id", true)[1].(RestoreChunk).Chunk))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -501,8 +501,8 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// BenchmarkLoad restores 100,000 holders, and reports the time for one log entry.
-func BenchmarkLoad(b *testing.B) {
+// BenchmarkRestore restores 100,000 holders, and reports the time for one log entry.
+func BenchmarkRestore(b *testing.B) {
 	requests := requestsOf(b, backupOf(b, withHolders(b, 100_000, time.Hour)), "id", true)
 	for b.Loop() {
 		s := New()

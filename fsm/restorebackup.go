@@ -11,51 +11,51 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// A backup enters the cluster through the log, one chunk per LoadChunk request. The chunks build a second State beside
+// A backup enters the cluster through the log, one chunk per RestoreChunk request. The chunks build a second State beside
 // the one in use, and the last chunk swaps the two in constant time. So no entry takes long, and every node has either
 // the old semaphores or the new ones, whatever fails in between.
 //
 // The second State keeps the time of the backup, and no entry advances it. The swap continues from that time by
-// setting storedState.clockOffset, so no lease or bucket has to be rewritten, however long the load has taken.
+// setting storedState.clockOffset, so no lease or bucket has to be rewritten, however long the restore has taken.
 
 const (
-	// loadTimeout is how long an unfinished load waits for its next chunk.
-	loadTimeout = time.Minute
-	// maxLoadedToken is far above any token that a cluster reaches. A restore never lowers the token counter, so a higher
+	// restoreTimeout is how long an unfinished restore waits for its next chunk.
+	restoreTimeout = time.Minute
+	// maxRestoredToken is far above any token that a cluster reaches. A restore never lowers the token counter, so a higher
 	// one would soon and for good take the tokens beyond 2^53, where clients that read doubles cannot tell them apart.
-	maxLoadedToken = semaphore.MaxMinToken + 1<<51
-	// maxLoadedClock leaves the buckets, which count nanoseconds, room to run on.
-	maxLoadedClock = int64(semaphore.MaxDuration / time.Microsecond)
+	maxRestoredToken = semaphore.MaxMinToken + 1<<51
+	// maxRestoredClock leaves the buckets, which count nanoseconds, room to run on.
+	maxRestoredClock = int64(semaphore.MaxDuration / time.Microsecond)
 )
 
 var (
 	errRestored    = semaphore.Errorf(semaphore.CodeDown, "a backup was restored, which has emptied the queue; retry")
 	errPermitsHeld = semaphore.Errorf(semaphore.CodeInUse, "permits are held; add FORCE to restore anyway")
-	errNoLoad      = semaphore.Errorf(semaphore.CodeConflict,
+	errNoRestore   = semaphore.Errorf(semaphore.CodeConflict,
 		"this restore is not in progress: another one has replaced it, or it has failed or timed out")
 
 	// No request could name such an item, and it could outgrow a chunk, which would make every later backup fail.
 	errLongName = errors.New("name or label too long")
 )
 
-// load is a restore in progress.
-type load struct {
-	storedLoad
+// pendingRestore is a restore in progress.
+type pendingRestore struct {
+	storedRestore
 	// state has the items of the chunks so far.
-	// Invariant: between requests it is a valid State, and has no waiters, absentees, sessions or load.
+	// Invariant: between requests it is a valid State, and has no waiters, absentees, sessions or restore.
 	state *State
 }
 
 // Semaphore returns "".
-func (LoadChunk) Semaphore() string { return "" }
+func (RestoreChunk) Semaphore() string { return "" }
 
-// loadChunk executes one step of a restore. A chunk that is rejected ends its load, so a delayed copy of that chunk
-// cannot complete the load after its client has been told otherwise.
-func (s *State) loadChunk(req *LoadChunk) semaphore.Reply {
+// restoreChunk executes one step of a restore. A chunk that is rejected ends its restore, so a delayed copy of that chunk
+// cannot complete the restore after its client has been told otherwise.
+func (s *State) restoreChunk(req *RestoreChunk) semaphore.Reply {
 	done, err := s.applyChunk(req)
 	if err != nil {
-		if s.load != nil && s.load.id == req.ID {
-			s.load = nil
+		if s.restore != nil && s.restore.id == req.ID {
+			s.restore = nil
 		}
 		return reject(err)
 	}
@@ -65,8 +65,8 @@ func (s *State) loadChunk(req *LoadChunk) semaphore.Reply {
 	return no()
 }
 
-// applyChunk reports whether the load is complete.
-func (s *State) applyChunk(req *LoadChunk) (done bool, _ *semaphore.Error) {
+// applyChunk reports whether the restore is complete.
+func (s *State) applyChunk(req *RestoreChunk) (done bool, _ *semaphore.Error) {
 	if req.ID == "" || len(req.ID) > semaphore.MaxName {
 		return false, semaphore.Errorf(semaphore.CodeInvalid, "the ID must have 1 to %d bytes", semaphore.MaxName)
 	}
@@ -75,24 +75,24 @@ func (s *State) applyChunk(req *LoadChunk) (done bool, _ *semaphore.Error) {
 		return false, semaphore.Errorf(semaphore.CodeInvalid, "%v", err)
 	}
 
-	inProgress := s.load != nil && s.load.id == req.ID
+	inProgress := s.restore != nil && s.restore.id == req.ID
 	switch {
-	case req.ID == s.lastLoad && chunk.Kind == backupfile.Last:
+	case req.ID == s.lastRestore && chunk.Kind == backupfile.Last:
 		return true, nil // a retry
-	case req.ID == s.lastLoad:
-		return false, errNoLoad
+	case req.ID == s.lastRestore:
+		return false, errNoRestore
 	case !inProgress && chunk.Kind == backupfile.First:
-		return false, s.startLoad(req, &chunk)
+		return false, s.startRestore(req, &chunk)
 	case !inProgress:
-		return false, errNoLoad
-	case chunk.Start.Index < s.load.index:
+		return false, errNoRestore
+	case chunk.Start.Index < s.restore.index:
 		return false, nil // a retry
-	case chunk.Start != backupfile.Position{Index: s.load.index, Checksum: s.load.checksum}:
-		return false, invalidBackup(fmt.Errorf("chunk %d is missing", s.load.index))
+	case chunk.Start != backupfile.Position{Index: s.restore.index, Checksum: s.restore.checksum}:
+		return false, invalidBackup(fmt.Errorf("chunk %d is missing", s.restore.index))
 	case chunk.Kind == backupfile.Last:
-		return true, s.finishLoad(req, chunk.Summary)
+		return true, s.finishRestore(req, chunk.Summary)
 	default:
-		return false, s.continueLoad(&chunk)
+		return false, s.continueRestore(&chunk)
 	}
 }
 
@@ -100,75 +100,75 @@ func invalidBackup(reason error) *semaphore.Error {
 	return semaphore.Errorf(semaphore.CodeInvalid, "%v: %v", backupfile.ErrInvalid, reason)
 }
 
-// startLoad replaces any load in progress. Its client may have vanished, and an operator should not have to wait.
-func (s *State) startLoad(req *LoadChunk, chunk *backupfile.Chunk) *semaphore.Error {
+// startRestore replaces any restore in progress. Its client may have vanished, and an operator should not have to wait.
+func (s *State) startRestore(req *RestoreChunk, chunk *backupfile.Chunk) *semaphore.Error {
 	summary := chunk.Summary
 	switch {
 	case summary.Version < OldestVersion || summary.Version > int64(s.version):
 		return semaphore.Errorf(semaphore.CodeInvalid,
 			"the backup has version %d, but the cluster reads only %d to %d; use the release that wrote it, on all nodes",
 			summary.Version, OldestVersion, s.version)
-	case summary.Clock < 0 || summary.Clock > maxLoadedClock:
+	case summary.Clock < 0 || summary.Clock > maxRestoredClock:
 		return invalidBackup(errors.New("clock out of range"))
-	case summary.LastToken < 0 || summary.LastToken > maxLoadedToken:
+	case summary.LastToken < 0 || summary.LastToken > maxRestoredToken:
 		return invalidBackup(errors.New("token out of range"))
 	case s.stats.Holders > 0 && !req.Force:
-		return errPermitsHeld // only saves the upload; finishLoad decides
+		return errPermitsHeld // only saves the upload; finishRestore decides
 	}
 
 	state := New()
 	state.epoch = s.epoch
 	state.now = Time(summary.Clock)
 	state.lastToken = summary.LastToken
-	s.load = &load{storedLoad: storedLoad{id: strings.Clone(req.ID)}, state: state}
-	s.load.advance(chunk, s.now)
+	s.restore = &pendingRestore{storedRestore: storedRestore{id: strings.Clone(req.ID)}, state: state}
+	s.restore.advance(chunk, s.now)
 	return nil
 }
 
-// advance records that a chunk was loaded.
-func (l *load) advance(chunk *backupfile.Chunk, now Time) {
-	l.index = chunk.End.Index
-	l.checksum = chunk.End.Checksum
-	l.deadline = now.add(micros(loadTimeout))
+// advance records that a chunk was added.
+func (r *pendingRestore) advance(chunk *backupfile.Chunk, now Time) {
+	r.index = chunk.End.Index
+	r.checksum = chunk.End.Checksum
+	r.deadline = now.add(micros(restoreTimeout))
 }
 
-// expireLoad drops a load whose client has vanished.
-func (s *State) expireLoad() {
-	if s.load != nil && s.load.deadline <= s.now {
-		s.load = nil
+// expireRestore drops a restore whose client has vanished.
+func (s *State) expireRestore() {
+	if s.restore != nil && s.restore.deadline <= s.now {
+		s.restore = nil
 	}
 }
 
-// continueLoad adds the items of a chunk.
-func (s *State) continueLoad(chunk *backupfile.Chunk) *semaphore.Error {
-	loaded := s.load.state
-	loaded.version = s.version // it can rise during a load, and a snapshot stores only one
+// continueRestore adds the items of a chunk.
+func (s *State) continueRestore(chunk *backupfile.Chunk) *semaphore.Error {
+	restored := s.restore.state
+	restored.version = s.version // it can rise during a restore, and a snapshot stores only one
 	for items := borrow(chunk.Items); len(items.rest) > 0; {
 		var item backupItem
 		items.message(&item)
 		if items.err != nil {
 			return invalidBackup(items.err)
 		}
-		if err := loaded.loadItem(&item); err != nil {
+		if err := restored.restoreItem(&item); err != nil {
 			return invalidBackup(err)
 		}
 	}
 
-	// Count what was loaded, because the summary may be false.
-	if limit := s.limits.MaxSemaphores; loaded.byName.len() > limit {
+	// Count what was restored, because the summary may be false.
+	if limit := s.limits.MaxSemaphores; restored.byName.len() > limit {
 		return semaphore.Errorf(semaphore.CodeInvalid, "the backup has more than the %d semaphores of --max-semaphores", limit)
 	}
-	if quota := s.limits.MaxMemory; quota > 0 && loaded.stats.Memory > quota {
+	if quota := s.limits.MaxMemory; quota > 0 && restored.stats.Memory > quota {
 		return semaphore.Errorf(semaphore.CodeOOM, "the backup needs more than the %d bytes of --max-memory", quota)
 	}
-	s.load.advance(chunk, s.now)
+	s.restore.advance(chunk, s.now)
 	return nil
 }
 
-// finishLoad replaces the semaphores by those of the backup, in constant time.
-func (s *State) finishLoad(req *LoadChunk, summary backupfile.Summary) *semaphore.Error {
-	loaded := s.load.state
-	if loaded.stats.Semaphores != summary.Semaphores || loaded.stats.Holders != summary.Holders {
+// finishRestore replaces the semaphores by those of the backup, in constant time.
+func (s *State) finishRestore(req *RestoreChunk, summary backupfile.Summary) *semaphore.Error {
+	restored := s.restore.state
+	if restored.stats.Semaphores != summary.Semaphores || restored.stats.Holders != summary.Holders {
 		return invalidBackup(errors.New("its items do not match its summary"))
 	}
 	if s.stats.Holders > 0 && !req.Force {
@@ -180,21 +180,21 @@ func (s *State) finishLoad(req *LoadChunk, summary backupfile.Summary) *semaphor
 	}
 	s.losses = nil // they concern only those waiters
 
-	s.records = loaded.records
-	s.absent = loaded.absent
-	s.byName = loaded.byName
-	s.due = loaded.due
-	s.queues = loaded.queues
-	s.stats.takeGauges(loaded.stats)
-	s.lastID = loaded.lastID
+	s.records = restored.records
+	s.absent = restored.absent
+	s.byName = restored.byName
+	s.due = restored.due
+	s.queues = restored.queues
+	s.stats.takeGauges(restored.stats)
+	s.lastID = restored.lastID
 
 	// All semaphores share one counter, so this also covers those that only one of the states has.
-	s.lastToken = max(s.lastToken, loaded.lastToken)
-	s.clockOffset = s.Now().sub(loaded.now)
-	s.now = loaded.now
+	s.lastToken = max(s.lastToken, restored.lastToken)
+	s.clockOffset = s.Now().sub(restored.now)
+	s.now = restored.now
 
-	s.lastLoad = s.load.id
-	s.load = nil
+	s.lastRestore = s.restore.id
+	s.restore = nil
 	s.report(semaphore.Change{Kind: semaphore.ChangeRestored})
 	return nil
 }
@@ -210,14 +210,14 @@ func (t *Stats) takeGauges(from Stats) {
 	t.Memory = from.Memory
 }
 
-// loadItem adds an item of a backup. A checksum does not prove that a server wrote the item, so loadItem checks every
-// invariant. After an error, s must be discarded.
-func (s *State) loadItem(item *backupItem) error {
+// restoreItem adds an item of a backup. A checksum does not prove that a server wrote the item, so restoreItem checks
+// every invariant. After an error, s must be discarded.
+func (s *State) restoreItem(item *backupItem) error {
 	if item.hasLongName() {
 		return errLongName
 	}
 	if item.semaphore != nil {
-		if err := s.loadSemaphore(item.semaphore); err != nil {
+		if err := s.restoreSemaphore(item.semaphore); err != nil {
 			return fmt.Errorf("semaphore %q: %w", item.semaphore.name, err)
 		}
 		return nil
@@ -228,7 +228,7 @@ func (s *State) loadItem(item *backupItem) error {
 		return errors.New("item without a semaphore")
 	}
 	sem := s.byName.get(latest.name)
-	if err := s.loadPart(sem, item); err != nil {
+	if err := s.restorePart(sem, item); err != nil {
 		return fmt.Errorf("semaphore %q: %w", latest.name, err)
 	}
 	s.schedule(sem)
@@ -253,8 +253,8 @@ func (item *backupItem) hasLongName() bool {
 	}
 }
 
-// loadSemaphore adds a semaphore without its items.
-func (s *State) loadSemaphore(h *semaphoreHeader) error {
+// restoreSemaphore adds a semaphore without its items.
+func (s *State) restoreSemaphore(h *semaphoreHeader) error {
 	s.lastID++
 	h.id = s.lastID
 
@@ -282,11 +282,11 @@ func (s *State) loadSemaphore(h *semaphoreHeader) error {
 	return nil
 }
 
-// loadPart adds a group, a quarantine or a grant to sem.
-func (s *State) loadPart(sem *semState, item *backupItem) error {
+// restorePart adds a group, a quarantine or a grant to sem.
+func (s *State) restorePart(sem *semState, item *backupItem) error {
 	switch {
 	case item.group != nil:
-		return s.loadGroup(sem, item.group)
+		return s.restoreGroup(sem, item.group)
 	case item.quarantined != nil:
 		if err := s.addStoredQuarantined(sem, *item.quarantined); err != nil {
 			return err
@@ -303,8 +303,8 @@ func (s *State) loadPart(sem *semState, item *backupItem) error {
 	}
 }
 
-// loadGroup gives a group its override and its throttle. Its turn and its virtual time start afresh, like the queue.
-func (s *State) loadGroup(sem *semState, stored *storedGroup) error {
+// restoreGroup gives a group its override and its throttle. Its turn and its virtual time start afresh, like the queue.
+func (s *State) restoreGroup(sem *semState, stored *storedGroup) error {
 	if err := stored.override.check(); err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func setToExtreme(g *generator, scalar reflect.Value) {
 	}
 }
 
-// FuzzLoad changes bytes, so it rarely finds a field that the encoding has left out as zero. This test changes fields.
+// FuzzRestore changes bytes, so it rarely finds a field that the encoding has left out as zero. This test changes fields.
 // If the backup is accepted, a replica that restarts after each later entry must agree with one that does not.
 func TestCraftedBackupCannotCrashOrSplitTheReplicas(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
@@ -82,7 +82,7 @@ func TestCraftedBackupCannotCrashOrSplitTheReplicas(t *testing.T) {
 
 		running := New()
 		applyAll(rt, running, 0, requestsOf(rt, fileOf(summary, encoded), "id", true)...)
-		if running.lastLoad == "" {
+		if running.lastRestore == "" {
 			return
 		}
 
