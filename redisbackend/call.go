@@ -23,11 +23,11 @@ func (w *worker) Args(now int64) []any {
 		w.startCall()
 	}
 
-	// Taking a free turn in advance saves a large request one round trip.
-	if w.turn == noTurn {
-		w.turn = w.env.turns.tryTake()
+	// Admission in advance saves a large request one round trip.
+	if w.admission == notAdmitted {
+		w.admission = w.env.admissions.tryTake()
 	}
-	w.call.HasTurn = w.turn == holdingTurn
+	w.call.Admitted = w.admission == admitted
 
 	w.sentAt = time.Now()
 	w.call.Deadline = w.env.callDeadline(now)
@@ -105,22 +105,22 @@ func (w *worker) Done(text string, err error) {
 		w.wakeTimer = nil
 	}
 
-	// The next call gets a turn that this one has not used: one that has arrived meanwhile, or one that Redis was too
-	// full to accept. A worker whose calls fail keeps no turn.
-	usedTurn := w.call.HasTurn && !w.needsOutOfMemoryRetry(err)
-	w.call.HasTurn = false
-	if usedTurn {
-		w.turn = noTurn
+	// The next call gets an admission that this one has not used: one that has arrived meanwhile, or one that Redis was
+	// too full to accept. A worker whose calls fail keeps no admission.
+	usedAdmission := w.call.Admitted && !w.needsOutOfMemoryRetry(err)
+	w.call.Admitted = false
+	if usedAdmission {
+		w.admission = notAdmitted
 	}
 	w.handleOutcome(text, err)
-	mustReturnTurn := !usedTurn && w.turn == holdingTurn && w.failing()
-	if mustReturnTurn {
-		w.turn = noTurn
+	mustGiveBack := !usedAdmission && w.admission == admitted && w.failing()
+	if mustGiveBack {
+		w.admission = notAdmitted
 	}
 	w.unlockAndSubmit()
 
-	if usedTurn || mustReturnTurn {
-		w.env.turns.release()
+	if usedAdmission || mustGiveBack {
+		w.env.admissions.release()
 	}
 }
 
@@ -242,7 +242,7 @@ func (w *worker) handleReply(reply *script.Reply) {
 		w.resync()
 	}
 	if reply.Unfinished {
-		w.requestTurn()
+		w.requestAdmission()
 	}
 	w.scheduleNextCall(reply.NextCall)
 	if reply.RawClients && len(w.waiters) > 0 {

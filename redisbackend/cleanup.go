@@ -18,9 +18,9 @@ const cleanupShare = script.MaxOps / 2
 type cleanupQueue struct {
 	byHolder map[string][]*op // oldest first; Invariant: no list is empty
 	count    int              // number of ops in byHolder
-	// turns has the holder of each pushed op, oldest first, and gives pop its order. takeAllOf does not remove
+	// order has the holder of each pushed op, oldest first, and gives pop its order. takeAllOf does not remove
 	// entries here, so pop skips a holder that has no ops left.
-	turns []string
+	order []string
 }
 
 func (q *cleanupQueue) len() int { return q.count }
@@ -31,15 +31,15 @@ func (q *cleanupQueue) push(o *op) {
 	}
 	holder := o.Holder()
 	q.byHolder[holder] = append(q.byHolder[holder], o)
-	q.turns = append(q.turns, holder)
+	q.order = append(q.order, holder)
 	q.count++
 }
 
 // pop removes and returns the oldest op. The queue must not be empty.
 func (q *cleanupQueue) pop() *op {
 	for {
-		holder := q.turns[0]
-		q.turns = q.turns[1:]
+		holder := q.order[0]
+		q.order = q.order[1:]
 		if ops := q.byHolder[holder]; len(ops) > 0 {
 			q.replace(holder, ops[1:])
 			return ops[0]

@@ -11,7 +11,7 @@
 // # Large requests
 //
 // Redis serves nobody else during a call, so a call does a bounded amount of work and defers the ops that are left.
-// Only a few calls at a time may do more than a little, and workers take turns at that (turns.go).
+// Only a few calls at a time may do more than a little, and workers wait to be admitted (admission.go).
 //
 // # Lost replies
 //

@@ -16,9 +16,9 @@ type env struct {
 	caller script.Caller
 	layout *script.Layout
 
-	submit    func(...conn.Call) // conn.Client.Submit, except in tests
-	contended chan string        // semaphores whose queue competes with raw clients; see rawclients.go
-	turns     turns
+	submit     func(...conn.Call) // conn.Client.Submit, except in tests
+	contended  chan string        // semaphores whose queue competes with raw clients; see rawclients.go
+	admissions admissionControl
 
 	sequence   atomic.Uint64 // numbers calls and tickets
 	tokenFloor atomic.Int64  // the highest fencing token seen that follows the clock; see script.Call.TokenFloor

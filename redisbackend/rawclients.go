@@ -8,13 +8,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// reservers is the number of connections that may block in BLMOVE. Contended semaphores take turns on them.
+// reservers is the number of connections that may block in BLMOVE. Contended semaphores share them.
 const reservers = 4
 
-// maxContended is the number of semaphores that can wait for a turn.
+// maxContended is the number of semaphores that can wait for a reserver.
 const maxContended = 1024
 
-// reserveTimeout is the longest turn. Redis serves blocked clients in order, so a turn has to outlast the raw
+// reserveTimeout is the longest BLMOVE. Redis serves blocked clients in order, so it has to outlast the raw
 // clients that were blocked before it, which wait 30 s in the documented recipe.
 const reserveTimeout = 35 * time.Second
 
@@ -34,9 +34,9 @@ func reservePermits(ctx context.Context, env *env, client redis.UniversalClient,
 	}
 }
 
-// reservePermit is the turn of one semaphore.
+// reservePermit makes one attempt to reserve a permit of a semaphore.
 func reservePermit(ctx context.Context, env *env, client redis.UniversalClient, workers *workers, name string) {
-	// The more semaphores are waiting for a turn, the shorter it is.
+	// The more semaphores are waiting for a reserver, the shorter the attempt.
 	timeout := max(time.Second, reserveTimeout/time.Duration(1+len(env.contended)))
 	err := client.BLMove(ctx, env.layout.Permits(name), env.layout.Reserved(name), "RIGHT", "LEFT", timeout).Err()
 	failed := err != nil && !errors.Is(err, redis.Nil)
@@ -48,13 +48,13 @@ func reservePermit(ctx context.Context, env *env, client redis.UniversalClient, 
 	defer w.unlockAndSubmit()
 	w.reserving = false
 	// Call Redis, which grants the reserved permit to a waiter. If raw clients still compete, the reply starts the
-	// next turn. Do not call after a failure, or a BLMOVE that keeps failing would cause a busy loop.
+	// next attempt. Do not call after a failure, or a BLMOVE that keeps failing would cause a busy loop.
 	if !failed {
 		w.callWanted = true
 	}
 }
 
-// startReserving asks for a turn at reservePermits, unless the worker has done so already.
+// startReserving queues the semaphore for reservePermits, unless the worker has done so already.
 func (w *worker) startReserving() {
 	if w.reserving {
 		return

@@ -227,7 +227,7 @@ func (r *reconciler) reconcile(ctx context.Context, tx *redis.Tx, name string) e
 		Number:     r.env.sequence.Add(1),
 		Deadline:   math.MaxInt64,
 		TokenFloor: r.env.tokenFloor.Load(),
-		HasTurn:    true, // each watcher makes one call per grace period at most
+		Admitted:   true, // each watcher makes one call per grace period at most
 		Ops:        []*script.Op{{Request: semaphore.Reconcile{Key: name}}},
 	}
 
@@ -245,7 +245,7 @@ func (r *reconciler) reconcile(ctx context.Context, tx *redis.Tx, name string) e
 	// If Redis has deferred the Reconcile, the key worker finishes what was in its way, and the next pass tries again.
 	if reply.Unfinished {
 		w := r.workers.lock(name)
-		w.requestTurn()
+		w.requestAdmission()
 		w.unlockAndSubmit()
 	}
 

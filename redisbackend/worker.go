@@ -51,9 +51,9 @@ type worker struct {
 	// callWanted asks for a call even without ops: as a heartbeat, to fetch events, or to let Redis continue its work.
 	callWanted bool
 	// stalled means that Redis has deferred the first pending op. Sending it again at once would not help, so the
-	// next call waits for a turn or for wakeTimer.
-	stalled bool
-	turn    turnState
+	// next call waits for admission or for wakeTimer.
+	stalled   bool
+	admission admissionState
 
 	// Invariant: an unfinished op is in exactly one of pending, cleanup and inFlight, unless it is a waiter that
 	// is in Redis's queue.
@@ -101,7 +101,7 @@ func (w *worker) idle() bool {
 	if w.phase == submitted || w.hasUnsent() || len(w.waiters) > 0 {
 		return false
 	}
-	if w.reserving || w.wakeTimer != nil || w.turn != noTurn {
+	if w.reserving || w.wakeTimer != nil || w.admission != notAdmitted {
 		return false
 	}
 	// An unresolved call need not be repeated once everyone has given up on it.
@@ -114,7 +114,7 @@ func (w *worker) claimCall() bool {
 		return false
 	}
 	hasRunnableOps := w.cleanup.len() > 0 || (len(w.pending) > 0 && !w.stalled)
-	due := hasRunnableOps || w.callWanted || w.turn == holdingTurn || w.lastCall == unresolved
+	due := hasRunnableOps || w.callWanted || w.admission == admitted || w.lastCall == unresolved
 	if due {
 		w.phase = submitted
 	}
@@ -166,7 +166,7 @@ func (w *worker) add(o *op, began time.Time) {
 	}
 	w.pending = append(w.pending, o)
 
-	// An urgent request passes a deferred op, so it does not wait for that op's turn.
+	// An urgent request passes a deferred op, so it does not wait for that op's admission.
 	if o.leadingUrgent {
 		w.callWanted = true
 	}

@@ -331,7 +331,7 @@ function Acquire.acquire(request)
       return 'error', message
     end
     if not earlier.absent and not request.wait_ms then
-      return 'no_permit', Throttle.delay_ms() -- the holder is only asking whether its turn has come
+      return 'no_permit', Throttle.delay_ms() -- the holder is only asking whether its wait has ended
     end
     if not Servers.can_notify(earlier) then
       return 'deferred'

@@ -31,8 +31,8 @@ type Call struct {
 	Acknowledged uint64
 	// OutOfMemory selects the function that Redis runs even above maxmemory.
 	OutOfMemory bool
-	// HasTurn lets the call block Redis for several milliseconds. Without it, only ordinary requests are executed.
-	HasTurn bool
+	// Admitted lets the call block Redis for several milliseconds. Otherwise, only ordinary requests are executed.
+	Admitted bool
 
 	Ops []*Op
 }
@@ -123,7 +123,7 @@ func (s *Session) encodeHeader(c *Call) {
 		{"deadline_at", c.Deadline},
 		{"token_floor", c.TokenFloor},
 		{"acknowledged", c.Acknowledged},
-		{"has_turn", c.HasTurn},
+		{"admitted", c.Admitted},
 
 		// These two are hints that let the library skip reads.
 		{"demand", demand},

@@ -18,7 +18,7 @@
 //	event       the end of a wait, reported to the waiter's server
 //	raw client  a program that uses the List of permits and the ZSET of holders directly; see docs/guides/redis.md
 //	audit       the consistency checks that a call runs if the last ones are a second old
-//	turn        a server's permission for one call to do a lot of work; see work.lua
+//	admitted    a call that its server allows to do a lot of work; see work.lua
 //	defer       to leave an operation, and all after it, for a later call
 //
 // # Reading the Lua

@@ -83,7 +83,7 @@ type server struct {
 
 func (f *fixture) server(id string) *server {
 	caller := Caller{ID: id, Library: f.library, Layout: f.layout, Limits: f.limits, ReplyTTL: time.Hour}
-	return &server{fixture: f, session: caller.NewSession("k"), call: Call{Deadline: math.MaxInt64, HasTurn: true}}
+	return &server{fixture: f, session: caller.NewSession("k"), call: Call{Deadline: math.MaxInt64, Admitted: true}}
 }
 
 // setup returns two servers and a semaphore.

@@ -67,7 +67,7 @@ local function store()
   Holders.store()
 
   -- Free permits that a server has reserved for the queue stay out of the reach of raw clients, unless nobody waits,
-  -- it is the raw clients' turn, or the throttle keeps the queue from using them.
+  -- the raw clients come first, or the throttle keeps the queue from using them.
   local queue_wants_permits = Sem.queued > 0 and Queue.left_to_raw_clients == 0 and Throttle.is_open()
   Permits.store(queue_wants_permits)
 

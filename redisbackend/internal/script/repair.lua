@@ -113,7 +113,7 @@ local function sweep_page()
     count = math.ceil(count / 4)
     suspects, work, next_cursor = scan(count)
   end
-  if work > budget and not Call.header.has_turn then
+  if work > budget and not Call.header.admitted then
     return false
   end
 

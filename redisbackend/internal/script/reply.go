@@ -24,7 +24,7 @@ type Reply struct {
 	Age time.Duration
 	// Resync means that Redis may have dropped the server's waiters. It has executed no operation.
 	Resync bool
-	// Unfinished means that the call has left work undone, and that a call with a turn should follow.
+	// Unfinished means that the call has left work undone, and that an admitted call should follow.
 	Unfinished bool
 	// TokensRaised means that MINTOKEN has put the tokens ahead of the clock, so they must not go into Call.TokenFloor.
 	TokensRaised bool

@@ -1,4 +1,4 @@
--- waiters.lua stores the waiters of all servers. queue.lua decides whose turn it is.
+-- waiters.lua stores the waiters of all servers. queue.lua decides who is next.
 --
 -- Keys.queue is a ZSET of the waiting holders, scored by their sort keys.
 -- Keys.absent is a ZSET of the waiters whose client or server is gone, scored by the time at which they are dropped.

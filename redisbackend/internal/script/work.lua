@@ -4,8 +4,8 @@
 -- step starts only if Work.allows it. What is left stays recorded in Redis or pending in the server, and the reply
 -- asks for another call. Every step leaves the semaphore consistent, so any server can take the next one.
 --
--- A server sends hundreds of calls in one round trip, so it gives only a few of them a turn at a time; see turns.go.
--- A call without a turn gets a budget in proportion to its operations, which is enough for ordinary requests.
+-- A server sends hundreds of calls in one round trip, so it admits only a few of them at a time; see admission.go.
+-- Any other call gets a budget in proportion to its operations, which is enough for ordinary requests.
 
 local Work = {
   -- left is how much work the current phase of the call may still do.
@@ -36,12 +36,12 @@ function Work.for_texts(entry)
   return Work.BYTE * (#entry.member + #entry.label + #entry.owner)
 end
 
--- The budgets of the phases of a call that has a turn. Each phase has its own, so that a backlog of expired leases or
+-- The budgets of the phases of an admitted call. Each phase has its own, so that a backlog of expired leases or
 -- of waiters does not keep holders from renewing.
 Work.FOR_UPKEEP = 2000
 Work.FOR_OPERATIONS = 5000
 
--- The budget of each phase of a call without a turn.
+-- The budget of each phase of a call that is not admitted.
 local BASE = 150
 local PER_OPERATION = 30
 
@@ -52,16 +52,16 @@ end
 
 -- start_phase replaces what is left with a new budget.
 function Work.start_phase(budget)
-  if not Call.header.has_turn then
+  if not Call.header.admitted then
     budget = math.min(budget, BASE + PER_OPERATION * #Call.members)
   end
   Work.left = budget
 end
 
--- allows reports whether a step may start. With a turn, the last step may exceed the budget, so that no step is too
--- large ever to run. The largest one fills a List of 100,000 permits, in about 15 ms.
+-- allows reports whether a step may start. In an admitted call, the last step may exceed the budget, so that no step
+-- is too large ever to run. The largest one fills a List of 100,000 permits, in about 15 ms.
 function Work.allows(work)
-  return Work.left > 0 and (work <= Work.left or Call.header.has_turn)
+  return Work.left > 0 and (work <= Work.left or Call.header.admitted)
 end
 
 function Work.spend(work)

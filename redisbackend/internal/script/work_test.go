@@ -16,8 +16,8 @@ const many = 12_000
 
 // The limits for one call, as counted by workMeter. A value takes Redis about half a microsecond.
 const (
-	maxWork            = 40_000
-	maxWorkWithoutTurn = 2000
+	maxWork                 = 40_000
+	maxWorkWithoutAdmission = 2000
 )
 
 // workMeter counts the values that a call passes to Redis's commands and gets back. Elements of the List count a
@@ -176,11 +176,11 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 	}
 }
 
-func TestLargeRequestWaitsForATurn(t *testing.T) {
+func TestLargeRequestWaitsForAdmission(t *testing.T) {
 	a, _ := setup(t, many)
 	a.complete(append(numbered(1000, acquire), acquireMost("large"))...)
 	a.meterWork()
-	a.call.HasTurn = false
+	a.call.Admitted = false
 	wantDeferred := func(request any) {
 		t.Helper()
 		a.want("", request)
@@ -201,7 +201,7 @@ func TestLargeRequestWaitsForATurn(t *testing.T) {
 	wantDeferred(semaphore.Create{Capacity: MaxCapacity})
 	wantDeferred(semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: MaxCapacity})
 	a.want("x@0 30000 1", semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: 100}, semaphore.Renew{Holder: "x"}, release("x"))
-	a.wantWorkAtMost(maxWorkWithoutTurn)
+	a.wantWorkAtMost(maxWorkWithoutAdmission)
 }
 
 func TestPageOfLongTextsEndsEarly(t *testing.T) {
@@ -236,8 +236,8 @@ func TestRebuildInStepsKeepsSlotsAndTotalsRight(t *testing.T) {
 	const holders, capacity = 600, 1200
 	random := rand.New(rand.NewPCG(1, 0))
 	a, b := setup(t, capacity)
-	a.call.HasTurn = false
-	b.call.HasTurn = false
+	a.call.Admitted = false
+	b.call.Admitted = false
 	slotsOf := map[string][]semaphore.Range{}
 	for _, result := range a.complete(numbered(holders, func(holder string) any {
 		return semaphore.Acquire{Holder: holder, Permits: 1 + random.Int64N(2)}

@@ -51,32 +51,32 @@ func TestRoundTripCreatesOnlyAFewLargeSemaphores(t *testing.T) {
 		roundTrip(t.Context(), r, calls)
 
 		total := r.ZCard(t.Context(), env.layout.Registries()[0]).Val()
-		if got := total - created; got != maxTurns {
-			t.Fatalf("a round trip has created %d semaphores, want %d", got, maxTurns)
+		if got := total - created; got != maxAdmitted {
+			t.Fatalf("a round trip has created %d semaphores, want %d", got, maxAdmitted)
 		}
 		created = total
 	}
-	if created != semaphores || env.turns.taken != 0 {
-		t.Errorf("got %d semaphores and %d turns taken, want %d and 0", created, env.turns.taken, semaphores)
+	if created != semaphores || env.admissions.taken != 0 {
+		t.Errorf("got %d semaphores and %d admissions taken, want %d and 0", created, env.admissions.taken, semaphores)
 	}
 }
 
-func TestFailingWorkerKeepsNoTurn(t *testing.T) {
+func TestFailingWorkerKeepsNoAdmission(t *testing.T) {
 	w := timedOutWorker(0)
 	w.env.submit = func(...conn.Call) {}
 	for _, failsFirst := range []bool{false, true} {
-		w.env.turns.taken = maxTurns
-		w.requestTurn()
+		w.env.admissions.taken = maxAdmitted
+		w.requestAdmission()
 		w.Args(0)
 		if failsFirst {
 			w.Done("", io.EOF)
-			w.env.turns.release()
+			w.env.admissions.release()
 		} else {
-			w.env.turns.release()
+			w.env.admissions.release()
 			w.Done("", io.EOF)
 		}
-		if w.turn != noTurn || w.env.turns.taken != maxTurns-1 {
-			t.Errorf("failsFirst=%v: the worker still has a turn", failsFirst)
+		if w.admission != notAdmitted || w.env.admissions.taken != maxAdmitted-1 {
+			t.Errorf("failsFirst=%v: the worker is still admitted", failsFirst)
 		}
 	}
 }
@@ -95,18 +95,18 @@ func TestCallWithLongTextsHasFewerOps(t *testing.T) {
 func TestRenewalPassesADeferredRequest(t *testing.T) {
 	w := timedOutWorker(0)
 	large := &op{Op: script.Op{Request: semaphore.Acquire{Holder: "large", Permits: script.MaxPermits}}}
-	w.env.turns.taken = maxTurns
+	w.env.admissions.taken = maxAdmitted
 	w.add(large, time.Now())
 	w.Args(0)
 	w.handleReply(&script.Reply{Unfinished: true, NextCall: -1})
 	if w.claimCall() {
-		t.Fatal("the worker calls again without a turn")
+		t.Fatal("the worker calls again without admission")
 	}
 
 	renew := &op{Op: script.Op{Request: semaphore.Renew{Holder: "h"}}, leadingUrgent: true}
 	w.add(renew, time.Now())
 	if !w.claimCall() {
-		t.Fatal("the renewal waits for the turn")
+		t.Fatal("the renewal waits for admission")
 	}
 	w.Args(0)
 	if !slices.Equal(w.inFlight, []*op{renew, large}) {
@@ -122,7 +122,7 @@ func deferAll(w *worker) {
 
 func TestLargeRenewalsAndOtherLargeRequestsAlternate(t *testing.T) {
 	env := timedOutWorker(0).env
-	env.turns.taken = maxTurns
+	env.admissions.taken = maxAdmitted
 	var inLine []*worker
 	for i := range 5 {
 		w := newWorker(env, fmt.Sprint(i))
@@ -136,31 +136,31 @@ func TestLargeRenewalsAndOtherLargeRequestsAlternate(t *testing.T) {
 	}
 
 	var got []string
-	for next := env.turns.nextOrFree(); next != nil; next = env.turns.nextOrFree() {
+	for next := env.admissions.nextOrFree(); next != nil; next = env.admissions.nextOrFree() {
 		got = append(got, next.name)
 	}
 	if want := []string{"3", "0", "4", "1", "2"}; !slices.Equal(got, want) {
-		t.Errorf("the turns went to %v, want %v", got, want)
+		t.Errorf("the admissions went to %v, want %v", got, want)
 	}
 }
 
-func TestTurnSurvivesTheRetryForAFullRedis(t *testing.T) {
+func TestAdmissionSurvivesTheRetryForAFullRedis(t *testing.T) {
 	w := timedOutWorker(0)
 	w.env.submit = func(...conn.Call) {}
 	w.add(&op{Op: script.Op{Request: semaphore.Release{Holder: "large"}}}, time.Now())
 	w.Args(0)
-	w.env.turns.taken = maxTurns
-	newWorker(w.env, "other").requestTurn()
+	w.env.admissions.taken = maxAdmitted
+	newWorker(w.env, "other").requestAdmission()
 
 	w.Done("", &conn.RejectedError{Reply: "OOM command not allowed"})
 	w.Args(0)
-	if !w.call.OutOfMemory || !w.call.HasTurn {
-		t.Errorf("the retry has OutOfMemory=%v and HasTurn=%v, want both", w.call.OutOfMemory, w.call.HasTurn)
+	if !w.call.OutOfMemory || !w.call.Admitted {
+		t.Errorf("the retry has OutOfMemory=%v and Admitted=%v, want both", w.call.OutOfMemory, w.call.Admitted)
 	}
 }
 
 // The libraries fail open on CLUSTERDOWN, so a greedy client must not be able to cause it.
-func TestRequestThatGetsNoTurnIsNotAnOutage(t *testing.T) {
+func TestRequestThatIsNotAdmittedIsNotAnOutage(t *testing.T) {
 	w := timedOutWorker(0)
 	w.env.submit = func(...conn.Call) {}
 	var reply semaphore.Reply
