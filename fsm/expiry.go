@@ -24,7 +24,7 @@ const (
 // nextDeadline returns the earliest deadline of sem, or never.
 func (sem *semState) nextDeadline() (kind deadlineKind, when Time) {
 	if sem.rec.unserved {
-		return dueUnserved, 0 // these waiters had their turn before any deadline that is left
+		return dueUnserved, 0 // these waiters were due before any deadline that is left
 	}
 
 	when = never
@@ -92,8 +92,8 @@ func (s *State) expireAndGet(key string) *semState {
 	return sem
 }
 
-// expireFor is expireAndGet for a request that concerns one holder. If a backlog remains, it takes that holder out of
-// turn. So a request never renews an expired lease, and never takes over a wait that should have ended.
+// expireFor is expireAndGet for a request that concerns one holder. If a backlog remains, it handles that holder
+// first. So a request never renews an expired lease, and never takes over a wait that should have ended.
 func (s *State) expireFor(key, holder string) *semState {
 	sem := s.expireAndGet(key)
 	if sem == nil || sem.next > s.now {

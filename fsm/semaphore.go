@@ -66,7 +66,7 @@ func (r *record) quarantinedItems() []quarantined {
 // semState is a semaphore: its record, plus indexes and totals derived from it.
 //
 // Invariant: a holder has at most one of a grant, a waiter and an absentee.
-// Invariant: between requests, every waiter whose turn it is and that fits has been granted, unless rec.unserved or
+// Invariant: between requests, every waiter that is next and that fits has been granted, unless rec.unserved or
 // rec.reviewing is set. See State.grantWaiters.
 type semState struct {
 	rec *record

@@ -157,7 +157,7 @@ func (s *State) grantWaiter(sem *semState, w *waiter) {
 // capacity, a budget or a group's limit, and then call grantWaiters.
 //
 // The sweep does the rest, but only when no grant or deadline of the semaphore is due. Otherwise frequent changes
-// would stop a long queue altogether. A waiter whose turn comes sooner is reviewed then; see toReview.
+// would stop a long queue altogether. A waiter that is next sooner is reviewed then; see toReview.
 func (s *State) startReview(sem *semState) {
 	if sem.waiters == nil {
 		return

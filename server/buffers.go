@@ -12,7 +12,7 @@ const (
 	// The budget cannot limit them, because their size is not known yet. The limit also keeps listings from crowding
 	// out other requests in the backend.
 	maxRowsInProgress = 4 * semaphore.MaxCount
-	// listingQueueTimeout is how long a listing waits for its turn.
+	// listingQueueTimeout is how long a listing waits in the queue.
 	listingQueueTimeout = time.Second
 )
 
@@ -44,7 +44,7 @@ func grownSize(buffer []byte) int {
 	return cap(buffer)
 }
 
-// reserveRows waits for the turn of a listing. If it returns nil, the caller must call releaseRows, and must not wait
+// reserveRows waits until a listing may run. If it returns nil, the caller must call releaseRows, and must not wait
 // for the client until then.
 func (c *conn) reserveRows(rows int) error {
 	inProgress := c.server.rowsInProgress

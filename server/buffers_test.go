@@ -87,7 +87,7 @@ func TestStalledClientsShareOneBudget(t *testing.T) {
 	}
 }
 
-func TestListingsTakeTurns(t *testing.T) {
+func TestListingsWaitForEachOther(t *testing.T) {
 	const fullPages = maxRowsInProgress / semaphore.MaxCount
 	const busy = "-BUSY too many listings are in progress; retry later\r\n"
 	inBubble(t, func(t *testing.T, r *testServer) {

@@ -149,7 +149,7 @@ func (c *conn) clientType() string {
 }
 
 func handleClientList(c *conn, args []string) (any, error) {
-	// The reply has a row for each connection and no COUNT, so it takes the turn of all other listings.
+	// The reply has a row for each connection and no COUNT, so it runs alone among the listings.
 	if err := c.reserveRows(maxRowsInProgress); err != nil {
 		return nil, err
 	}

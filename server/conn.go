@@ -71,7 +71,7 @@ type conn struct {
 	batchBytes    int // the size of the batch's commands on the wire
 	gatherer      gatherer
 
-	// pages holds the encoded replies to listings, from the backend's answer until their turn to be written.
+	// pages holds the encoded replies to listings, from the backend's answer until they are written.
 	pages [][]byte
 
 	// unsent lists the grants in out.buf that flush may have to revoke, in the order of their offsets. It lists

@@ -70,7 +70,7 @@ func (p *peekConn) readHandshake(b []byte) (int, error) {
 	}
 	p.handshakeBytes += n
 
-	// The client may have given up or been evicted while it waited for its turn. Do not sign anything for it then.
+	// The client may have given up or been evicted while it waited for the limiter. Do not sign anything for it then.
 	if n > 0 && !p.answered && p.socket.peerClosed() {
 		return 0, io.EOF
 	}

@@ -15,8 +15,8 @@ const (
 // limiter bounds the concurrency of expensive reads, so that they cannot crowd out acquires. A read frees its slot before
 // its response is written, so a slow client cannot hold one.
 //
-// Clients take turns. A read passes three gates of the same width: that of its client, that of its user, and the common
-// one. So however many reads a client or a user sends, only a few of them are ahead of anyone else's.
+// A read passes three gates of the same width: that of its client, that of its user, and the common one.
+// So however many reads a client or a user sends, only a few of them are ahead of anyone else's.
 type limiter struct {
 	slots int // of each gate
 

@@ -108,7 +108,7 @@ func (p *profiler) record(start func(io.Writer) error, stop func(), defaultSecon
 	}
 }
 
-// dump returns a handler for a profile that the runtime always collects. Requests take turns, because each one copies
+// dump returns a handler for a profile that the runtime always collects. Requests run one at a time, because each one copies
 // the whole profile.
 func (p *profiler) dump(name string) profileHandler {
 	return func(w io.Writer, r *request) error {

@@ -275,7 +275,7 @@ func TestHandshakesLeaveCPUsFree(t *testing.T) {
 		t.Errorf("more than %d handshakes compute at once", limit)
 	}
 
-	// The others fail for lack of a certificate, which must also end their turns.
+	// The others fail for lack of a certificate, which must also make room for the next.
 	close(resume)
 	<-started
 }

@@ -26,41 +26,41 @@ type Conn struct {
 	net.Conn
 	limiter *Limiter
 
-	// Invariant: hasTurn is false while the socket is being read or written, and after the handshake.
-	hasTurn bool
-	ended   bool // EndHandshake has been called
+	// Invariant: computing is false while the socket is being read or written, and after the handshake.
+	computing bool
+	ended     bool // EndHandshake has been called
 }
 
-// Read reads from the socket. During the handshake, it then waits for the connection's turn to compute.
+// Read reads from the socket. During the handshake, it then waits until the limiter lets the connection compute.
 func (c *Conn) Read(b []byte) (int, error) {
 	if c.ended {
 		return c.Conn.Read(b)
 	}
 
-	c.endTurn()
+	c.stopComputing()
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.limiter.running <- struct{}{}
-		c.hasTurn = true
+		c.computing = true
 	}
 	return n, err
 }
 
-// Write ends the connection's turn and writes to the socket.
+// Write lets another handshake compute, and writes to the socket.
 func (c *Conn) Write(b []byte) (int, error) {
-	c.endTurn()
+	c.stopComputing()
 	return c.Conn.Write(b)
 }
 
 // EndHandshake lifts the limit from the connection. Call it when the handshake has succeeded or failed.
 func (c *Conn) EndHandshake() {
-	c.endTurn()
+	c.stopComputing()
 	c.ended = true
 }
 
-func (c *Conn) endTurn() {
-	if c.hasTurn {
-		c.hasTurn = false
+func (c *Conn) stopComputing() {
+	if c.computing {
+		c.computing = false
 		<-c.limiter.running
 	}
 }

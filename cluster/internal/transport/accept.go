@@ -141,7 +141,7 @@ func (n *Network) acceptTLS(c *conn) error {
 	return nil
 }
 
-// admitTLS lets a TLS handshake go on from its first message to the expensive part. A stranger waits for its turn.
+// admitTLS lets a TLS handshake go on from its first message to the expensive part. Strangers are rate-limited.
 //
 // Whatever is not a peer is rejected without a wait. If many clients have the wrong port, most of them would otherwise
 // be evicted without an answer; see wrongPortReply.
@@ -154,7 +154,7 @@ func (n *Network) admitTLS(c *conn, hello *tls.ClientHelloInfo) error {
 	}
 
 	select {
-	case <-n.strangerTurns:
+	case <-n.strangerTicks:
 		return nil
 	case <-c.closed: // evicted, or the network is closing
 		return net.ErrClosed

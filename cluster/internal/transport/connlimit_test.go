@@ -286,7 +286,7 @@ func TestGarbageFloodLeaksNothing(t *testing.T) {
 	}
 }
 
-func TestStrangersTakeTurnsAtTLS(t *testing.T) {
+func TestTLSHandshakesOfStrangersAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newPipeListener()
 		n := l.serve(t, Config{Security: Security{Secret: ourSecret}})
@@ -320,7 +320,7 @@ func TestStrangersTakeTurnsAtTLS(t *testing.T) {
 		knock("10.0.0.1")
 		synctest.Wait()
 		if got := started.Load(); got != 11 {
-			t.Error("a member has to wait for its turn")
+			t.Error("a member is rate-limited")
 		}
 	})
 }

@@ -20,7 +20,7 @@
 // # Unauthenticated connections
 //
 // Connections that have not completed the handshake have a limit of their own, and a new one evicts an old
-// one (connlimit.go). They can neither exhaust memory nor lock out the members. TLS handshakes take turns unless they
-// come from a member's IP address, so they cannot occupy the CPU. A client of another protocol needs no turn, and is
+// one (connlimit.go). They can neither exhaust memory nor lock out the members. TLS handshakes are rate-limited unless
+// they come from a member's IP address, so they cannot occupy the CPU. A client of another protocol does not wait, and is
 // rejected at once. The warnings that these connections cause are rate-limited.
 package transport

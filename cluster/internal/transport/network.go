@@ -45,8 +45,8 @@ type Network struct {
 	timeout  time.Duration // handshakeTimeout, unless a test changes it
 	handler  Handler
 	conns    *connTable
-	// strangerTurns delivers one value per strangerInterval, to the connections in the order in which they wait.
-	strangerTurns <-chan time.Time
+	// strangerTicks delivers one value per strangerInterval, to the connections in the order in which they wait.
+	strangerTicks <-chan time.Time
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -109,7 +109,7 @@ func newNetwork(cfg Config, creds credentials, l net.Listener) *Network {
 		timeout:  handshakeTimeout,
 		conns:    newConnTable(cmp.Or(cfg.MaxConns, DefaultMaxConns), maxHandshakes),
 
-		strangerTurns: time.Tick(strangerInterval),
+		strangerTicks: time.Tick(strangerInterval),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
