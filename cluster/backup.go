@@ -24,7 +24,7 @@ var (
 func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 	// Any request that gets its number from now on follows all acknowledged changes in the log. But the leader's reply
 	// can reach a follower before the entry does, so the snapshot must wait until this node has applied the request.
-	number := n.batcher.nextNumber()
+	number := n.batcher.NextNumber()
 	if err := n.Do([]semaphore.Request{fsm.Noop{}})[0].Err; err != nil {
 		if isUncertain(err) {
 			return nil, n.downError() // it does not matter whether a no-op was applied

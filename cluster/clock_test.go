@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"pgregory.net/rapid"
 
+	"github.com/semserver/semserver/cluster/internal/batcher"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -248,14 +249,35 @@ func (s *clockSim) closeDelay() {
 	}
 }
 
+// simCall is a call that the simulation polls, because it has only one goroutine.
+type simCall struct {
+	batcher *batcher.Batcher
+	call    *batcher.Call
+	result  []semaphore.Reply
+}
+
+// submit queues requests at the leader.
+func (s *clockSim) submit(requests ...semaphore.Request) *simCall {
+	b := s.leader.p.batcher
+	call, _ := b.Add(requests)
+	return &simCall{batcher: b, call: call}
+}
+
+// replies returns nil while the node has calls outstanding.
+func (c *simCall) replies() []semaphore.Reply {
+	if c.result == nil && c.batcher.Idle() {
+		c.result, _ = c.batcher.Wait(c.call) // the simulation abandons no call
+	}
+	return c.result
+}
+
 // send proposes requests at the leader and returns the call with its replies, or nil when there is none.
-func (s *clockSim) send(requests ...semaphore.Request) (*call, time.Duration) {
+func (s *clockSim) send(requests ...semaphore.Request) (*simCall, time.Duration) {
 	s.stable()
-	r := newCall(requests, s.leader.clock().Monotonic())
-	s.leader.p.batcher.add(r)
+	r := s.submit(requests...)
 	began := s.now
 	for range 1000 {
-		if r.replies != nil {
+		if r.replies() != nil {
 			return r, began
 		}
 		s.pass(100 * time.Microsecond)
@@ -274,8 +296,8 @@ func (s *clockSim) acquire() {
 		50 * time.Millisecond, 700 * time.Millisecond, 5 * time.Second, 30 * time.Second, 10 * time.Minute}).Draw(s.t, "lease")}
 	s.stable()
 	r, began := s.send(semaphore.Acquire{Key: l.key, Holder: "h", Permits: 1, Lease: l.length, Create: true, Capacity: 1})
-	if _, ok := r.replies[0].Value.(*semaphore.Grant); !ok {
-		s.t.Fatalf("acquire: got %v, want a grant", r.replies[0])
+	if _, ok := r.replies()[0].Value.(*semaphore.Grant); !ok {
+		s.t.Fatalf("acquire: got %v, want a grant", r.replies()[0])
 	}
 	l.granted = began
 	s.leases = append(s.leases, l)
@@ -295,7 +317,7 @@ func (s *clockSim) check() {
 	}
 	r, began := s.send(requests...)
 	for i, l := range asked {
-		live := r.replies[i].Value.(*semaphore.Info).Holders == 1
+		live := r.replies()[i].Value.(*semaphore.Info).Holders == 1
 		l.ended = !live
 		// The rate of a clock is trusted to 1 %.
 		if earliest := l.granted + l.length - l.length/100; !live && s.now < earliest {
@@ -360,15 +382,14 @@ func (s *clockSim) actions() map[string]func(*rapid.T) {
 			s.t = t
 			s.stable()
 			key, lease := s.key(), rapid.SampledFrom([]time.Duration{5 * time.Second, semaphore.Persist}).Draw(t, "lease")
-			r := newCall([]semaphore.Request{semaphore.Acquire{Key: key, Holder: "h", Permits: 1, Lease: lease, Create: true, Capacity: 1}}, s.leader.clock().Monotonic())
-			s.leader.p.batcher.add(r)
+			r := s.submit(semaphore.Acquire{Key: key, Holder: "h", Permits: 1, Lease: lease, Create: true, Capacity: 1})
 			s.open = append(s.open, &openCall{key, r, s.leader, s.leader.m})
 			began := s.now
 			s.leader.p.step() // in the log, not committed
 			s.openDelay()
 			s.elect(node(t), rapid.IntRange(0, 3).Draw(t, "survive"))
 			s.stable()
-			if r.replies != nil && lease != semaphore.Persist {
+			if r.replies() != nil && lease != semaphore.Persist {
 				s.leases = append(s.leases, &timedLease{key: key, length: lease, granted: began})
 			}
 		},
@@ -434,7 +455,7 @@ func TestLeasesEndOnTimeOverChangesOfLeaderAndRestarts(t *testing.T) {
 // openCall is a request whose entry was in flight when the leader was lost.
 type openCall struct {
 	key     string
-	call    *call
+	call    *simCall
 	node    *clockNode
 	process *stateMachine // that received the request; a restarted process has no record of it
 }
@@ -451,19 +472,19 @@ func (s *clockSim) close() {
 		if q.process != q.node.m {
 			continue
 		}
-		if q.call.replies == nil {
+		if q.call.replies() == nil {
 			s.t.Fatalf("the request for %s was never answered", q.key)
 		}
-		if errors.Is(q.call.replies[0].Err, semaphore.Uncertain("")) {
+		if errors.Is(q.call.replies()[0].Err, semaphore.Uncertain("")) {
 			continue // a snapshot was installed over it, and the grant is gone
 		}
 		r, _ := s.send(semaphore.Inspect{Key: q.key})
-		info, exists := r.replies[0].Value.(*semaphore.Info)
+		info, exists := r.replies()[0].Value.(*semaphore.Info)
 		if !exists || info.Holders == 0 {
 			continue
 		}
-		if g, told := q.call.replies[0].Value.(*semaphore.Grant); !told || g.Token != info.LastToken {
-			s.t.Fatalf("token %d of %s is held, and the client got %v", info.LastToken, q.key, q.call.replies[0])
+		if g, told := q.call.replies()[0].Value.(*semaphore.Grant); !told || g.Token != info.LastToken {
+			s.t.Fatalf("token %d of %s is held, and the client got %v", info.LastToken, q.key, q.call.replies()[0])
 		}
 	}
 }

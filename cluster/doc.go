@@ -3,8 +3,8 @@
 //
 // A request passes through these files:
 //
-//	node.go          Do wraps a client's requests in a call (call.go) and blocks
-//	batcher.go       calls wait in a queue (callqueue.go), and leave in numbered batches (session.go)
+//	node.go          Do hands a client's requests to the batcher, as one call, and blocks
+//	batcher/         calls wait in a queue, and leave in numbered batches
 //	forward/         a follower sends its batches to the leader
 //	proposer.go      the leader puts one batch per node into a log entry
 //	statemachine.go  every node applies the committed entry to its fsm.State

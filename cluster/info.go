@@ -16,7 +16,7 @@ func (n *Node) Report() []InfoField {
 		// A node without a peer port has no address. Raft uses its ID instead.
 		address = ""
 	}
-	queued, inFlight := n.batcher.load()
+	queued, inFlight := n.batcher.Load()
 	return []InfoField{
 		{"raft_role", strings.ToLower(n.raft.State().String())},
 		{"raft_leader_address", string(address)},

@@ -95,7 +95,7 @@ func (m *Metrics) observe(n *Node) {
 		func() int64 { return int64(n.followers.Connected()) })
 	m.gaugeFunc("semserver_requests_queued", "Requests waiting to be proposed.",
 		func() int64 {
-			queued, _ := n.batcher.load()
+			queued, _ := n.batcher.Load()
 			return int64(queued)
 		})
 }

@@ -207,7 +207,7 @@ func TestWaitersOfANodeThatIsWronglyDeclaredLostNoticeNothing(t *testing.T) {
 func declareLost(t *testing.T, leader, follower *Node) {
 	t.Helper()
 	entry := fsm.NewEntry(fsm.NewestVersion, leader.Term())
-	entry.Disconnect(follower.batcher.process, time.Minute)
+	entry.Disconnect(follower.proposer.process, time.Minute)
 	if err := leader.raft.Apply(entry.Seal(0, 0), 0).Error(); err != nil {
 		t.Fatal(err)
 	}

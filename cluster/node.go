@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/internal/batcher"
 	"github.com/semserver/semserver/cluster/internal/forward"
 	"github.com/semserver/semserver/cluster/internal/membership"
 	"github.com/semserver/semserver/cluster/internal/storage"
@@ -36,8 +37,7 @@ type Node struct {
 
 	// The request path; see buildRequestPath.
 	peers        peers
-	callPool     sync.Pool // of *call
-	batcher      *batcher
+	batcher      *batcher.Batcher
 	forwarder    *forward.Client // active while this node follows
 	followers    *forward.Server // active while this node leads
 	proposer     *proposer
@@ -71,8 +71,7 @@ func (n *Node) buildRequestPath(p peers) {
 	process := max(1, rand.Uint64()) // identifies this run of the node; see fsm.Session
 	n.peers = p
 	n.checksummer = newChecksummer()
-	n.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
-	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic)
+	n.batcher = batcher.New(process, cfg.Limits, cfg.Clock.Monotonic)
 	n.waiters = newWaiters(cfg, n.submit, n.leave)
 
 	n.followers = forward.NewServer(forward.ServerConfig{
@@ -155,26 +154,22 @@ func (n *Node) entryVersion() int {
 
 // Do implements semaphore.Backend. The requests are applied atomically.
 func (n *Node) Do(requests []semaphore.Request) []semaphore.Reply {
-	c := n.callPool.Get().(*call)
-	c.reset(requests, n.cfg.Clock.Monotonic())
-	n.enqueue(c)
-	<-c.done
-
-	if c.isAbandoned() { // the batcher may still hold the call, so it is not reused
-		return n.errorReplies(requests, c.err)
+	call, ready := n.batcher.Add(requests)
+	if ready {
+		n.wake()
 	}
 
-	replies := c.replies
-	c.requests = nil
-	c.replies = nil
-	n.callPool.Put(c)
+	replies, err := n.batcher.Wait(call)
+	if err != nil {
+		return n.errorReplies(requests, err)
+	}
 	return replies
 }
 
 // errorReplies returns the replies to an abandoned call.
 func (n *Node) errorReplies(requests []semaphore.Request, err error) []semaphore.Reply {
 	replies := make([]semaphore.Reply, len(requests))
-	if errors.Is(err, errUncertain) {
+	if errors.Is(err, batcher.ErrUncertain) {
 		for i, r := range requests {
 			replies[i].Err = uncertainError(r)
 		}
@@ -182,7 +177,7 @@ func (n *Node) errorReplies(requests []semaphore.Request, err error) []semaphore
 		return replies
 	}
 
-	if errors.Is(err, errNotApplied) {
+	if errors.Is(err, batcher.ErrNotApplied) {
 		err = n.downError()
 	}
 	for i := range replies {
@@ -210,13 +205,7 @@ func (n *Node) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 
 // submit queues an internal request, which has no caller and no deadline.
 func (n *Node) submit(request semaphore.Request) {
-	c := &call{}
-	c.reset([]semaphore.Request{request}, n.cfg.Clock.Monotonic())
-	n.enqueue(c)
-}
-
-func (n *Node) enqueue(c *call) {
-	ready := n.batcher.add(c)
+	ready := n.batcher.Submit(request)
 	if ready {
 		n.wake()
 	}
@@ -241,7 +230,7 @@ func (n *Node) leave() {
 // enforceDeadlines fails overdue calls until ctx is canceled.
 func (n *Node) enforceDeadlines(ctx context.Context) {
 	repeat(ctx, nil, func() time.Duration {
-		untilNext := n.batcher.abandonOverdue(n.cfg.Hold)
+		untilNext := n.batcher.AbandonOverdue(n.cfg.Hold)
 		return max(untilNext, deadlinePrecision)
 	})
 }
@@ -291,7 +280,7 @@ func (n *Node) Ready() error {
 	}
 
 	// A follower can be stuck although its leader is not. If it has missed a reply, it must first catch up with the log.
-	if age := n.batcher.oldestBatchAge(); age >= maxCommitStall {
+	if age := n.batcher.OldestBatchAge(); age >= maxCommitStall {
 		return fmt.Errorf("this node's requests have had no result for %v", age.Truncate(time.Second))
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/internal/batcher"
 	"github.com/semserver/semserver/cluster/internal/forward"
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/fsm"
@@ -51,7 +52,7 @@ type proposer struct {
 	nodeID    string
 	process   uint64
 	clock     Clock
-	batcher   *batcher
+	batcher   *batcher.Batcher
 	followers *forward.Server
 	view      func() *stateView
 	version   func() int    // newest entry version that all members support
@@ -99,13 +100,13 @@ func (p *proposer) step() time.Duration {
 		untilTick := p.untilTick(lead)
 		urgent := forwarded.SessionChanges || leave || untilTick <= 0
 
-		own, due := p.batcher.takeEntry(lead.term, forwarded, urgent)
+		own, due := p.batcher.TakeEntry(lead.term, forwarded, urgent)
 		if due {
 			p.propose(lead, own, leave)
 			continue
 		}
-		if own.delay > 0 {
-			return min(own.delay, untilTick)
+		if own.Delay > 0 {
+			return min(own.Delay, untilTick)
 		}
 		return untilTick
 	}
@@ -159,7 +160,7 @@ func (p *proposer) startTerm(term uint64) {
 }
 
 // propose proposes one entry with a batch of each node.
-func (p *proposer) propose(lead *leadership, own outgoing, leave bool) {
+func (p *proposer) propose(lead *leadership, own batcher.Outgoing, leave bool) {
 	changes, batches := p.followers.Take()
 	entry := fsm.NewEntry(p.version(), lead.term)
 	for _, c := range changes {
@@ -174,12 +175,12 @@ func (p *proposer) propose(lead *leadership, own outgoing, leave bool) {
 		entry.Disconnect(p.process, p.grace)
 	}
 
-	size := len(own.data)
+	size := len(own.Data)
 	for _, b := range batches {
 		size += len(b)
 	}
 	entry.Grow(size)
-	entry.Add(own.data)
+	entry.Add(own.Data)
 	for _, b := range batches {
 		entry.Add(b)
 	}
@@ -197,17 +198,17 @@ func (p *proposer) propose(lead *leadership, own outgoing, leave bool) {
 
 	p.apply(log, func(_ entryResult, err error) {
 		if err != nil {
-			p.entryFailed(lead, own.batch, err)
+			p.entryFailed(lead, own.Batch, err)
 		}
 	})
 }
 
 // entryFailed ends the leadership in which an entry has failed. own is this node's batch in that entry, or nil.
-func (p *proposer) entryFailed(lead *leadership, own *batch, err error) {
+func (p *proposer) entryFailed(lead *leadership, own *batcher.Batch, err error) {
 	if !neverApplied(err) {
 		p.log.Warn("the outcome of a log entry is unknown", "term", lead.term, "error", err)
 	} else if own != nil {
-		p.batcher.rejected(own)
+		p.batcher.Rejected(own)
 	}
 
 	// Several entries can fail together. Only the first may act, because a new leadership may have begun since.
@@ -248,7 +249,7 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 
 // untilTick returns the time until the next tick, which is 0 or less if one is due.
 func (p *proposer) untilTick(lead *leadership) time.Duration {
-	_, inFlight := p.batcher.load()
+	_, inFlight := p.batcher.Load()
 	if inFlight > 0 {
 		return maxTickInterval // applying the entry wakes the proposer
 	}

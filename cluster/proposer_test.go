@@ -125,22 +125,6 @@ func TestUnresolvedEntryIsRetriedInTheNextTerm(t *testing.T) {
 	})
 }
 
-// A connection with asynchronous waits has other work to do, so it must not be held for a whole WAIT.
-func TestUnresolvedAsyncAcquireIsHeldLikeOtherRequests(t *testing.T) {
-	const hold = 5 * time.Second
-	request := forHolder("h", time.Hour)
-	blocking := call{requests: []semaphore.Request{request}}
-	if got := blocking.deadline(hold, true); got < time.Hour {
-		t.Errorf("a blocking request is abandoned after %v, want its whole WAIT", got)
-	}
-
-	request.Async = true
-	async := call{requests: []semaphore.Request{request}}
-	if got := async.deadline(hold, true); got != hold {
-		t.Errorf("an asynchronous request is abandoned after %v, want %v", got, hold)
-	}
-}
-
 func TestUnresolvedEntryTimesOutAsUncertain(t *testing.T) {
 	unresolved(t, func(t *testing.T, c *fakeRaft, _ *fakeEntry, replies <-chan []semaphore.Reply) {
 		if got := (<-replies)[0].Err; !errors.Is(got, semaphore.Uncertain("h")) {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/cluster/internal/batcher"
 	"github.com/semserver/semserver/cluster/internal/forward"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
@@ -14,7 +15,7 @@ import (
 // installed snapshot and, on a follower, from the leader. The first to arrive counts.
 type replier struct {
 	process   uint64
-	batcher   *batcher
+	batcher   *batcher.Batcher
 	waiters   *waiters
 	followers *forward.Server
 	now       func() time.Duration
@@ -44,7 +45,7 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 	defer r.mu.Unlock()
 
 	forwardedSenders := r.followers.Applied(result.Batches)
-	r.batcher.entryApplied(term, result.Batches, forwardedSenders)
+	r.batcher.EntryApplied(term, result.Batches, forwardedSenders)
 
 	// Only an overdue deadline can delay the end of a wait. A lost process also leaves a backlog, but must not delay UNCERTAIN.
 	if state.HasOverdueDeadline() {
@@ -69,7 +70,7 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 		r.waiters.resume(expectsEvent)
 	}
 	if slices.Contains(result.Missing, r.process) {
-		r.batcher.resend()
+		r.batcher.Resend()
 	}
 }
 
@@ -80,14 +81,13 @@ func (r *replier) snapshotInstalled(state *fsm.State) {
 	defer r.mu.Unlock()
 
 	session, _ := state.Session(r.process) // without a session, nothing was applied
-	applied := r.batcher.completeBefore(session.Next)
+	applied := r.batcher.CompleteBefore(session.Next)
 	for _, b := range applied {
 		var replies []semaphore.Reply
-		number := b.first
-		for _, c := range b.calls {
-			for _, request := range c.requests {
-				replies = append(replies, lookUpReply(state, request, r.ticket(number)))
-				number++
+		for first, c := range b.Calls {
+			for i, request := range c.Requests() {
+				ticket := r.ticket(first + uint64(i))
+				replies = append(replies, lookUpReply(state, request, ticket))
 			}
 		}
 		r.finish(b, replies)
@@ -144,62 +144,59 @@ func (r *replier) notify(events []fsm.Event) {
 
 // complete delivers the replies to a batch, unless another source has been faster.
 func (r *replier) complete(result fsm.BatchResult) error {
-	b, err := r.batcher.complete(result)
+	b, err := r.batcher.Complete(result)
 	if err != nil {
 		return err
 	}
 	if b == nil {
 		return nil
 	}
-	r.metrics.commit.Observe((r.now() - b.created).Seconds())
+	r.metrics.commit.Observe((r.now() - b.Created()).Seconds())
 	r.finish(b, result.Replies)
 	return nil
 }
 
 // finish distributes the replies of a batch among its calls.
-func (r *replier) finish(b *batch, replies []semaphore.Reply) {
-	first := b.first // sequence number of the current call
-	for _, c := range b.calls {
-		n := len(c.requests)
+func (r *replier) finish(b *batcher.Batch, replies []semaphore.Reply) {
+	for first, c := range b.Calls {
+		n := len(c.Requests())
 		own := replies[:n:n]
 		switch {
-		case c.hasCaller():
+		case c.HasCaller():
 			r.reply(c, first, own)
-		case c.isAbandoned():
+		case c.IsAbandoned():
 			r.undo(c, first, own)
 		default:
 			// Of the internal requests, only a Resume has a reply that matters.
-			if resume, ok := c.requests[0].(fsm.Resume); ok {
+			if resume, ok := c.Requests()[0].(fsm.Resume); ok {
 				r.waiters.resumed(resume.Ticket, first, own[0])
 			}
 		}
-		first += uint64(n)
 		replies = replies[n:]
 	}
 }
 
 // reply registers the requests that were queued, and wakes the caller.
-func (r *replier) reply(c *call, first uint64, replies []semaphore.Reply) {
+func (r *replier) reply(c *batcher.Call, first uint64, replies []semaphore.Reply) {
 	for i := range replies {
 		if _, queued := replies[i].Value.(fsm.Queued); !queued {
 			continue
 		}
-		a := c.requests[i].(semaphore.Acquire)
+		a := c.Requests()[i].(semaphore.Acquire)
 		ticket := r.ticket(first + uint64(i))
-		replies[i].Value = r.waiters.add(ticket, a, c.started+a.Wait)
+		replies[i].Value = r.waiters.add(ticket, a, c.Started()+a.Wait)
 	}
-	c.replies = replies
-	c.done <- struct{}{}
+	c.Answer(replies)
 }
 
 // undo schedules the end of the grants and waits that a call got after its client got UNCERTAIN.
-func (r *replier) undo(c *call, first uint64, replies []semaphore.Reply) {
+func (r *replier) undo(c *batcher.Call, first uint64, replies []semaphore.Reply) {
 	for i, reply := range replies {
 		switch v := reply.Value.(type) {
 		case *semaphore.Grant:
-			r.waiters.revokeLater(c.requests[i].Semaphore(), v)
+			r.waiters.revokeLater(c.Requests()[i].Semaphore(), v)
 		case fsm.Queued:
-			r.waiters.addAbandoned(r.ticket(first+uint64(i)), c.requests[i].(semaphore.Acquire))
+			r.waiters.addAbandoned(r.ticket(first+uint64(i)), c.Requests()[i].(semaphore.Acquire))
 		}
 	}
 }
@@ -207,4 +204,19 @@ func (r *replier) undo(c *call, first uint64, replies []semaphore.Reply) {
 // ticket identifies the request of this process that has a sequence number.
 func (r *replier) ticket(number uint64) semaphore.Ticket {
 	return semaphore.Ticket{Process: r.process, Number: number}
+}
+
+// uncertainError returns the UNCERTAIN error for a request.
+func uncertainError(request semaphore.Request) error {
+	switch r := request.(type) {
+	case semaphore.Acquire:
+		return semaphore.Uncertain(r.Holder)
+	case semaphore.Release:
+		return semaphore.Uncertain(r.Holder)
+	case semaphore.Renew:
+		return semaphore.Uncertain(r.Holder)
+	case semaphore.Cancel:
+		return semaphore.Uncertain(r.Holder)
+	}
+	return semaphore.UncertainAbout(request.Semaphore())
 }

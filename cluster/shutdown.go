@@ -28,14 +28,14 @@ func (n *Node) handOverTo(id string) {
 // UNCERTAIN too, because the leader can still grant their requests. Close calls Halt. Call it earlier to unblock
 // clients when a shutdown runs out of time.
 func (n *Node) Halt() {
-	n.batcher.close()
+	n.batcher.Close()
 	n.waiters.close()
 }
 
 // Close waits briefly for pending requests, fails the rest, and stops the node.
 func (n *Node) Close() error {
 	// Finish the requests while the cluster can still commit them.
-	drain(n.batcher.idle)
+	drain(n.batcher.Idle)
 	n.Halt()
 
 	// Stop proposing, and let Raft resolve the entries that it has.

@@ -81,8 +81,12 @@ func TestShutdownDoesNotTrustADisconnectThatAResumeHasUndone(t *testing.T) {
 		w.Detach()
 		c.next() // the disconnect
 		c.node.waiters.resume(noEvent)
-		resume, _ := c.node.batcher.takeEntry(c.CurrentTerm(), forward.Backlog{Requests: fullBatch}, true)
-		queued := fsm.BatchResult{First: resume.batch.first, Replies: []semaphore.Reply{{Value: fsm.Queued{}}}}
+		resume, _ := c.node.batcher.TakeEntry(c.CurrentTerm(), forward.Backlog{Requests: semaphore.MaxBatch}, true)
+		header, err := fsm.CheckBatch(resume.Data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		queued := fsm.BatchResult{First: header.First, Replies: []semaphore.Reply{{Value: fsm.Queued{}}}}
 		if err := c.node.stateMachine.replier.DeliverReplies(queued); err != nil {
 			t.Fatal(err)
 		}

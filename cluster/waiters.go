@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/cluster/internal/batcher"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/internal/timers"
 	"github.com/semserver/semserver/semaphore"
@@ -147,7 +148,7 @@ func (ws *waiters) submitCancel(w *waiter, keepPosition bool) {
 // timeOut cancels an overdue wait. If that is not applied in time either, the client gets UNCERTAIN.
 func (ws *waiters) timeOut(w *waiter) {
 	ws.cancel(w)
-	ws.schedule(w, w.deadline+uncertainAfter, (*waiters).abandon)
+	ws.schedule(w, w.deadline+batcher.UncertainAfter, (*waiters).abandon)
 }
 
 // abandon answers the client with UNCERTAIN. The waiter stays registered, because it may still get a grant.
@@ -171,11 +172,11 @@ func (ws *waiters) uncertain(w *waiter) semaphore.Reply {
 }
 
 // overdueDeadlineSeen records that an entry has left an overdue deadline for the next one. The cluster is making
-// progress, and an overdue wait is probably next. So no waiter gets UNCERTAIN for another uncertainAfter.
+// progress, and an overdue wait is probably next. So no waiter gets UNCERTAIN for another batcher.UncertainAfter.
 func (ws *waiters) overdueDeadlineSeen() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.abandonNotBefore = ws.now() + uncertainAfter
+	ws.abandonNotBefore = ws.now() + batcher.UncertainAfter
 }
 
 // detach ends a wait because the node shuts down. Disconnecting the process keeps the positions of all its
@@ -235,7 +236,7 @@ func (ws *waiters) notifyDropped() {
 		return
 	}
 	ws.notifyDroppedPage()
-	ws.abandonNotBefore = ws.now() + uncertainAfter // as in overdueDeadlineSeen
+	ws.abandonNotBefore = ws.now() + batcher.UncertainAfter // as in overdueDeadlineSeen
 	if len(ws.dropped) > 0 {
 		ws.timers.AfterFunc(0, ws.notifyDropped)
 	}

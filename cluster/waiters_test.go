@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/internal/batcher"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/semaphore"
@@ -132,7 +133,7 @@ func TestWaitsWithACommonDeadlineTimeOutOverManyEntries(t *testing.T) {
 			if ended := before - queued(); ended > int64(len(waits)/3) {
 				t.Fatalf("the entries in flight ended %d of %d waits, and paused all other clients", ended, len(waits))
 			}
-			time.Sleep(uncertainAfter / 2)
+			time.Sleep(batcher.UncertainAfter / 2)
 		}
 		for i, w := range waits {
 			if got := <-semtest.Done(w); got.Err != nil {
@@ -165,7 +166,7 @@ func TestRestartOfAnotherNodeDoesNotDelayUncertain(t *testing.T) {
 		deadline := time.Now().Add(time.Minute)
 		w := c.enqueue("a")
 		c.hold()
-		time.Sleep(time.Until(deadline) + uncertainAfter/2)
+		time.Sleep(time.Until(deadline) + batcher.UncertainAfter/2)
 
 		// Process 2 replaces process 1 of the other node.
 		c.mu.Lock()
@@ -198,7 +199,7 @@ func TestDeleteEndsAllWaitsOfALongQueue(t *testing.T) {
 	})
 }
 
-// A client can overtake the node's own requests; see callQueue.
+// A client can overtake the node's own requests; see callQueue in package batcher.
 func TestOvertakenInternalRequestDoesNotHarmTheRetry(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
 		c.capacity(1)
@@ -206,7 +207,7 @@ func TestOvertakenInternalRequestDoesNotHarmTheRetry(t *testing.T) {
 		// afterBacklog runs first, and then retry, whose request is applied before the one that first submits.
 		afterBacklog := func(first func(), retry ...semaphore.Request) any {
 			c.hold()
-			for range 10 * maxBatchWeight {
+			for range 20 * semaphore.MaxBatch { // many batches
 				c.node.submit(fsm.Noop{})
 			}
 			first()

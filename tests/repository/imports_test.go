@@ -25,8 +25,9 @@ const (
 var allowedImports = map[string][]string{
 	"semaphore":                  {},
 	"fsm":                        {"/internal/backupfile", "/semaphore", "github.com/tidwall/btree", "github.com/tinylib/msgp"},
-	"cluster":                    {"/cluster/internal/forward", "/cluster/internal/membership", "/cluster/internal/storage", "/cluster/internal/transport", "/fsm", "/internal/loglimit", "/internal/timers", "/internal/version", "/semaphore", "github.com/hashicorp", "github.com/prometheus/client_golang"},
+	"cluster":                    {"/cluster/internal/batcher", "/cluster/internal/forward", "/cluster/internal/membership", "/cluster/internal/storage", "/cluster/internal/transport", "/fsm", "/internal/loglimit", "/internal/timers", "/internal/version", "/semaphore", "github.com/hashicorp", "github.com/prometheus/client_golang"},
 	"cluster/internal/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt", "golang.org/x/sys"},
+	"cluster/internal/batcher":   {"/cluster/internal/forward", "/fsm", "/semaphore"},
 	"cluster/internal/forward":   {"/fsm"},
 	"cluster/internal/transport": {"/internal/certreload", "/internal/loglimit", "github.com/hashicorp", "golang.org/x/sys"},
 	"cluster/internal/membership": {

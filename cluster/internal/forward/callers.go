@@ -10,7 +10,7 @@ import (
 const callersSize = 8
 
 // Callers counts the client connections that have requests in a batch. The leader uses the counts to decide how long
-// its next entry waits for more requests (commitDelay in package cluster). A follower sends them along with the
+// its next entry waits for more requests (commitDelay in package batcher). A follower sends them along with the
 // batch, but they are not part of the log.
 type Callers struct {
 	Connections int // connections that have requests in the batch

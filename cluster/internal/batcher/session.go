@@ -1,4 +1,4 @@
-package cluster
+package batcher
 
 import (
 	"slices"
@@ -17,7 +17,7 @@ type clientSession struct {
 	// next is the sequence number of the next request.
 	next uint64
 	// outstanding are the batches whose replies are not known, in the order of their sequence numbers.
-	outstanding []*batch
+	outstanding []*Batch
 	// sent is how many of them were sent to the current leader. Invariant: those are outstanding[:sent].
 	sent int
 	// templates are those that the state machine has once it has applied the outstanding batches.
@@ -29,9 +29,9 @@ type clientSession struct {
 
 // add numbers the requests of a new batch, which becomes the last unsent one. If they name templates that the
 // session lacks, add puts a request that stores those at the front of the batch.
-func (s *clientSession) add(bt *batch, now time.Duration) {
+func (s *clientSession) add(bt *Batch, now time.Duration) {
 	if store, needed := s.templates.Prepare(bt.allRequests); needed {
-		c := &call{}
+		c := &Call{}
 		c.reset([]semaphore.Request{store}, now)
 		bt.prepend(c)
 	}
@@ -44,7 +44,7 @@ func (s *clientSession) add(bt *batch, now time.Duration) {
 func (s *clientSession) hasUnsent() bool { return s.sent < len(s.outstanding) }
 
 // sendNext returns the oldest unsent batch, and records that a copy of it goes to the current leader.
-func (s *clientSession) sendNext() *batch {
+func (s *clientSession) sendNext() *Batch {
 	bt := s.outstanding[s.sent]
 	s.sent++
 	bt.term = s.term
@@ -57,14 +57,14 @@ func (s *clientSession) rewind() { s.sent = 0 }
 
 // maybeApplied reports whether a copy of an outstanding batch that was already sent may have been applied, or may
 // still be.
-func (s *clientSession) maybeApplied(bt *batch) bool {
+func (s *clientSession) maybeApplied(bt *Batch) bool {
 	// A copy takes effect only in the term in which it was sent. Once this node has applied an entry of a later term,
 	// it has seen every entry that could have applied the copy. The batch is still outstanding, so none did.
 	return bt.copies > 0 && bt.term >= s.appliedTerm
 }
 
 // find returns the outstanding batch that starts at a sequence number, or nil.
-func (s *clientSession) find(first uint64) *batch {
+func (s *clientSession) find(first uint64) *Batch {
 	for _, bt := range s.outstanding {
 		if bt.first == first {
 			return bt
@@ -75,7 +75,7 @@ func (s *clientSession) find(first uint64) *batch {
 
 // remove removes an outstanding batch. It need not be the oldest, because the leader does not forward very long
 // replies, and a follower finds those in its log later.
-func (s *clientSession) remove(bt *batch) {
+func (s *clientSession) remove(bt *Batch) {
 	i := slices.Index(s.outstanding, bt)
 	s.outstanding = slices.Delete(s.outstanding, i, i+1)
 	if i < s.sent {
@@ -84,7 +84,7 @@ func (s *clientSession) remove(bt *batch) {
 }
 
 // removeBefore removes and returns the batches whose sequence numbers are below next.
-func (s *clientSession) removeBefore(next uint64) (removed []*batch) {
+func (s *clientSession) removeBefore(next uint64) (removed []*Batch) {
 	for len(s.outstanding) > 0 && s.outstanding[0].first < next {
 		oldest := s.outstanding[0]
 		s.remove(oldest)

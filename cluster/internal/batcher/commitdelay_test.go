@@ -1,4 +1,4 @@
-package cluster
+package batcher
 
 import (
 	"math/rand/v2"

@@ -1,4 +1,4 @@
-package cluster
+package batcher
 
 import (
 	"errors"
@@ -21,26 +21,12 @@ const (
 
 var errReplyCount = errors.New("wrong number of replies to a batch")
 
-// batcher groups calls into batches (group commit), and keeps each batch until its replies are known. It is
-// safe for concurrent use.
-//
-// A call takes these steps:
-//
-//	add                 puts it into the queue (callqueue.go)
-//	Take or takeEntry   cuts a batch from the queue, and numbers it in the session (session.go)
-//	complete            removes the batch from the session when its replies arrive
-//
-// The batcher sends nothing itself. On a follower the forward.Client calls Take, and on the leader the proposer
-// calls takeEntry. What the batcher decides is when they get a batch:
-//
-//   - Batches that have to be resent leave at once.
-//   - If nothing is in flight, a new batch leaves after the commit delay (commitdelay.go).
-//   - If one entry is in flight, a new batch leaves only if it is full.
-//   - If two are in flight, the calls stay in the queue.
-type batcher struct {
+// Batcher groups calls into batches, and keeps each batch until its replies are known. It is safe for concurrent use.
+type Batcher struct {
 	process uint64           // identifies the session; see fsm.Session
 	limits  semaphore.Limits // sent with each batch, so that all nodes apply it alike
 	now     func() time.Duration
+	pool    sync.Pool // of *Call, for Add
 
 	// mu guards the fields below, and the calls and batches in them.
 	// Invariant: a call is in the queue or in one outstanding batch, never in both.
@@ -55,24 +41,57 @@ type batcher struct {
 // leaderLoad is what a leader has to consider besides its own calls, because its entries also carry the batches of
 // the followers.
 type leaderLoad struct {
-	active    bool            // the proposer has called takeEntry since the last Attach
+	active    bool            // the proposer has called TakeEntry since the last Attach
 	entries   int             // in flight, with or without a batch of this node
-	forwarded forward.Backlog // what the followers have for the next entry, as of the last takeEntry
+	forwarded forward.Backlog // what the followers have for the next entry, as of the last TakeEntry
 }
 
-// outgoing is the next batch to send, or the commit delay that holds it back.
-type outgoing struct {
-	batch *batch        // nil if this node has nothing to send
-	data  []byte        // the encoded batch
-	delay time.Duration // if positive, ask again after this time
+// Outgoing is the next batch to send, or the commit delay that holds it back.
+type Outgoing struct {
+	Batch *Batch        // nil if this node has nothing to send
+	Data  []byte        // the encoded batch
+	Delay time.Duration // if positive, ask again after this time
 }
 
-func newBatcher(process uint64, limits semaphore.Limits, now func() time.Duration) *batcher {
-	return &batcher{process: process, limits: limits, now: now, session: clientSession{next: 1}}
+// New returns a Batcher for the session of a process. now reads a monotonic clock.
+func New(process uint64, limits semaphore.Limits, now func() time.Duration) *Batcher {
+	b := &Batcher{process: process, limits: limits, now: now, session: clientSession{next: 1}}
+	b.pool.New = func() any { return &Call{done: make(chan struct{}, 1)} }
+	return b
 }
 
-// add queues a call, and reports whether a batch can be sent now. After close it fails the call.
-func (b *batcher) add(c *call) (ready bool) {
+// Add queues a client's requests, which must not be empty. Pass the call to Wait. If ready is true, a batch can be sent
+// now, and the caller must wake the sender.
+func (b *Batcher) Add(requests []semaphore.Request) (c *Call, ready bool) {
+	c = b.pool.Get().(*Call)
+	c.reset(requests, b.now())
+	return c, b.add(c)
+}
+
+// Wait blocks until a call of Add has its replies or is abandoned. The error is then ErrNotApplied, ErrUncertain or
+// semaphore.ErrShutdown. The call must not be used afterwards.
+func (b *Batcher) Wait(c *Call) ([]semaphore.Reply, error) {
+	<-c.done
+	if c.IsAbandoned() {
+		return nil, c.err // a batch may still hold the call, so it is not reused
+	}
+
+	replies := c.replies
+	c.requests = nil
+	c.replies = nil
+	b.pool.Put(c)
+	return replies, nil
+}
+
+// Submit queues an internal request, which has no caller and no deadline. Its result is like that of Add.
+func (b *Batcher) Submit(request semaphore.Request) (ready bool) {
+	c := &Call{}
+	c.reset([]semaphore.Request{request}, b.now())
+	return b.add(c)
+}
+
+// add queues a call, and reports whether a batch can be sent now. After Close it fails the call.
+func (b *Batcher) add(c *Call) (ready bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -84,7 +103,7 @@ func (b *batcher) add(c *call) (ready bool) {
 }
 
 // Attach implements forward.Batches. The proposer calls it too, when its leadership starts or fails.
-func (b *batcher) Attach(term uint64) {
+func (b *Batcher) Attach(term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if term < b.session.term {
@@ -96,7 +115,7 @@ func (b *batcher) Attach(term uint64) {
 }
 
 // Take implements forward.Batches.
-func (b *batcher) Take(term uint64) (data []byte, callers forward.Callers, delay time.Duration) {
+func (b *Batcher) Take(term uint64) (data []byte, callers forward.Callers, delay time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if term != b.session.term {
@@ -105,20 +124,20 @@ func (b *batcher) Take(term uint64) (data []byte, callers forward.Callers, delay
 
 	const urgent = false // only a leader has reasons to send without requests
 	next, _ := b.take(urgent)
-	if next.batch == nil {
-		return nil, forward.Callers{}, next.delay
+	if next.Batch == nil {
+		return nil, forward.Callers{}, next.Delay
 	}
-	return next.data, next.batch.callers, 0
+	return next.Data, next.Batch.callers, 0
 }
 
-// takeEntry reports whether the leader should propose an entry now, and returns this node's batch for it, if any.
+// TakeEntry reports whether the leader should propose an entry now, and returns this node's batch for it, if any.
 // forwarded describes the followers' batches, which go into the same entry. urgent means that the leader needs an
 // entry even without requests, for example for a tick, so the commit delay does not apply.
-func (b *batcher) takeEntry(term uint64, forwarded forward.Backlog, urgent bool) (own outgoing, due bool) {
+func (b *Batcher) TakeEntry(term uint64, forwarded forward.Backlog, urgent bool) (own Outgoing, due bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if term != b.session.term {
-		return outgoing{}, false
+		return Outgoing{}, false
 	}
 	b.leader.active = true
 	b.leader.forwarded = forwarded
@@ -132,34 +151,34 @@ func (b *batcher) takeEntry(term uint64, forwarded forward.Backlog, urgent bool)
 }
 
 // take reports whether something should be sent now, and returns this node's batch if it has one.
-func (b *batcher) take(urgent bool) (next outgoing, due bool) {
+func (b *Batcher) take(urgent bool) (next Outgoing, due bool) {
 	now := b.now()
 	if b.session.hasUnsent() {
 		return b.send(now), true
 	}
 
 	if !b.hasRoom() {
-		return outgoing{}, false
+		return Outgoing{}, false
 	}
 	if !urgent {
 		if delay := b.remainingDelay(now); delay > 0 {
-			return outgoing{delay: delay}, false
+			return Outgoing{Delay: delay}, false
 		}
 		if b.pendingRequests() == 0 {
-			return outgoing{}, false
+			return Outgoing{}, false
 		}
 	}
 
 	b.delay.sent(b.pendingConnections(), now)
 	if b.queue.requests == 0 {
-		return outgoing{}, true // the leader's entry is urgent, or has only forwarded requests
+		return Outgoing{}, true // the leader's entry is urgent, or has only forwarded requests
 	}
 	b.session.add(b.cut(now), now)
 	return b.send(now), true
 }
 
 // cut takes the next batch out of the queue.
-func (b *batcher) cut(now time.Duration) *batch {
+func (b *Batcher) cut(now time.Duration) *Batch {
 	limit := maxBatchWeight
 	if b.inFlight() == 0 && b.queue.requests >= 2*fullBatch {
 		// Make two entries, so that one is flushed while the other is applied.
@@ -169,24 +188,24 @@ func (b *batcher) cut(now time.Duration) *batch {
 }
 
 // send encodes the oldest unsent batch, and records it as sent.
-func (b *batcher) send(now time.Duration) outgoing {
+func (b *Batcher) send(now time.Duration) Outgoing {
 	next := b.session.sendNext()
-	return outgoing{batch: next, data: next.encode(b.process, b.limits, now)}
+	return Outgoing{Batch: next, Data: next.encode(b.process, b.limits, now)}
 }
 
 // inFlight returns the number of the leader's entries, or of a follower's batches, that await their result.
-func (b *batcher) inFlight() int { return max(b.leader.entries, b.session.sent) }
+func (b *Batcher) inFlight() int { return max(b.leader.entries, b.session.sent) }
 
 // pendingRequests returns the number of requests that wait for the next entry.
-func (b *batcher) pendingRequests() int { return b.queue.requests + b.leader.forwarded.Requests }
+func (b *Batcher) pendingRequests() int { return b.queue.requests + b.leader.forwarded.Requests }
 
 // pendingConnections returns the number of client connections that wait for the next entry.
-func (b *batcher) pendingConnections() int {
+func (b *Batcher) pendingConnections() int {
 	return b.queue.connections() + b.leader.forwarded.Connections
 }
 
 // hasRoom reports whether what is in flight allows a new batch.
-func (b *batcher) hasRoom() bool {
+func (b *Batcher) hasRoom() bool {
 	inFlight := b.inFlight()
 	if inFlight == 0 {
 		return true
@@ -195,7 +214,7 @@ func (b *batcher) hasRoom() bool {
 }
 
 // remainingDelay returns how long the commit delay still holds a new batch back.
-func (b *batcher) remainingDelay(now time.Duration) time.Duration {
+func (b *Batcher) remainingDelay(now time.Duration) time.Duration {
 	if b.inFlight() > 0 || b.pendingRequests() >= fullBatch {
 		return 0
 	}
@@ -204,15 +223,15 @@ func (b *batcher) remainingDelay(now time.Duration) time.Duration {
 
 // startDelay starts the commit delay after replies have arrived. senders is the number of connections that can now
 // send again. A full batch needs no delay, because it already spreads the cost of its entry.
-func (b *batcher) startDelay(replies, senders int) {
+func (b *Batcher) startDelay(replies, senders int) {
 	if senders > 0 && replies < fullBatch {
 		b.delay.answered(senders, b.pendingConnections(), b.now())
 	}
 }
 
-// entryApplied records an applied entry. On the leader, results has the batches of all nodes, and forwardedSenders
-// is the number of the followers' connections that can now send again. Call it before complete.
-func (b *batcher) entryApplied(term uint64, results []fsm.BatchResult, forwardedSenders int) {
+// EntryApplied records an applied entry. On the leader, results has the batches of all nodes, and forwardedSenders
+// is the number of the followers' connections that can now send again. Call it before Complete.
+func (b *Batcher) EntryApplied(term uint64, results []fsm.BatchResult, forwardedSenders int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.session.appliedTerm = term
@@ -238,8 +257,8 @@ func (b *batcher) entryApplied(term uint64, results []fsm.BatchResult, forwarded
 	b.startDelay(replies, senders)
 }
 
-// complete removes and returns the batch that has these replies. It returns nil for a duplicate.
-func (b *batcher) complete(result fsm.BatchResult) (*batch, error) {
+// Complete removes and returns the batch that has these replies. It returns nil for a duplicate.
+func (b *Batcher) Complete(result fsm.BatchResult) (*Batch, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	done := b.session.find(result.First)
@@ -251,47 +270,47 @@ func (b *batcher) complete(result fsm.BatchResult) (*batch, error) {
 	}
 
 	b.session.remove(done)
-	if !b.leader.active { // on the leader, entryApplied has done this
+	if !b.leader.active { // on the leader, EntryApplied has done this
 		b.startDelay(len(result.Replies), done.callers.Senders(result))
 	}
 	return done, nil
 }
 
-// completeBefore removes and returns the batches whose sequence numbers are below next.
-func (b *batcher) completeBefore(next uint64) []*batch {
+// CompleteBefore removes and returns the batches whose sequence numbers are below next.
+func (b *Batcher) CompleteBefore(next uint64) []*Batch {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.session.removeBefore(next)
 }
 
-// resend marks all outstanding batches as unsent. It is called when the state machine has refused a batch, because an
+// Resend marks all outstanding batches as unsent. It is called when the state machine has refused a batch, because an
 // earlier batch or the session itself was missing.
-func (b *batcher) resend() {
+func (b *Batcher) Resend() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.session.rewind()
 }
 
-// rejected records that one copy of a batch will never be applied.
-func (b *batcher) rejected(bt *batch) {
+// Rejected records that one copy of a batch will never be applied.
+func (b *Batcher) Rejected(bt *Batch) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	bt.copies--
 }
 
-// abandonOverdue fails the calls whose deadline has passed. It returns how long the caller may sleep: no call
-// becomes overdue sooner, not even one that is added meanwhile.
-func (b *batcher) abandonOverdue(hold time.Duration) (untilNext time.Duration) {
+// AbandonOverdue fails the calls whose deadline has passed. It returns how long the caller may sleep: no call
+// becomes overdue sooner, not even one that is added meanwhile. hold is how long a call may normally take.
+func (b *Batcher) AbandonOverdue(hold time.Duration) (untilNext time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now()
 
-	untilNext = min(hold, uncertainAfter) // a new call has at least this long
-	b.abandon(errNotApplied, func(c *call, maybeApplied bool) bool {
+	untilNext = min(hold, UncertainAfter) // a new call has at least this long
+	b.abandon(ErrNotApplied, func(c *Call, maybeApplied bool) bool {
 		if now >= c.deadline(hold, maybeApplied) {
 			return true
 		}
-		if c.hasCaller() {
+		if c.HasCaller() {
 			// Assume the earlier deadline, because the call can turn out at any moment not to be applied.
 			untilNext = min(untilNext, c.deadline(hold, false)-now)
 		}
@@ -300,18 +319,18 @@ func (b *batcher) abandonOverdue(hold time.Duration) (untilNext time.Duration) {
 	return untilNext
 }
 
-// close fails all calls, present and future.
-func (b *batcher) close() {
+// Close fails all calls, present and future.
+func (b *Batcher) Close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed = true
-	b.abandon(semaphore.ErrShutdown, func(*call, bool) bool { return true })
+	b.abandon(semaphore.ErrShutdown, func(*Call, bool) bool { return true })
 }
 
-// abandon fails the selected calls: with errUncertain if they may be applied, and otherwise with notApplied.
-func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied bool) bool) {
+// abandon fails the selected calls: with ErrUncertain if they may be applied, and otherwise with notApplied.
+func (b *Batcher) abandon(notApplied error, selected func(c *Call, maybeApplied bool) bool) {
 	// A queued call was never sent, so it can simply be dropped.
-	dropped := b.queue.removeClients(func(c *call) bool { return selected(c, false) })
+	dropped := b.queue.removeClients(func(c *Call) bool { return selected(c, false) })
 	for _, c := range dropped {
 		c.abandon(notApplied)
 	}
@@ -324,7 +343,7 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 				continue
 			}
 			if maybeApplied {
-				c.abandon(errUncertain)
+				c.abandon(ErrUncertain)
 			} else {
 				c.abandon(notApplied)
 			}
@@ -332,15 +351,15 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 	}
 }
 
-// nextNumber returns the sequence number of the first request of the next batch.
-func (b *batcher) nextNumber() uint64 {
+// NextNumber returns the sequence number of the first request of the next batch.
+func (b *Batcher) NextNumber() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.session.next
 }
 
-// idle reports whether all calls are complete, or have been failed by close.
-func (b *batcher) idle() bool {
+// Idle reports whether all calls are complete, or have been failed by Close.
+func (b *Batcher) Idle() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -349,15 +368,15 @@ func (b *batcher) idle() bool {
 	return b.queue.requests == 0 && len(b.session.outstanding) == 0
 }
 
-// load returns the number of queued requests, and of entries or batches in flight.
-func (b *batcher) load() (queued, inFlight int) {
+// Load returns the number of queued requests, and of entries or batches in flight.
+func (b *Batcher) Load() (queued, inFlight int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.queue.requests, b.inFlight()
 }
 
-// oldestBatchAge returns for how long the oldest outstanding batch has been waiting for its replies, or 0.
-func (b *batcher) oldestBatchAge() time.Duration {
+// OldestBatchAge returns for how long the oldest outstanding batch has been waiting for its replies, or 0.
+func (b *Batcher) OldestBatchAge() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.session.outstanding) == 0 {

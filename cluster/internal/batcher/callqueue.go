@@ -1,4 +1,4 @@
-package cluster
+package batcher
 
 import (
 	"cmp"
@@ -13,10 +13,10 @@ import (
 // ticket of the wait or grant that it concerns. Once a newer request of the same holder has taken over that wait or
 // grant, the ticket no longer matches, and the internal request changes nothing.
 type callQueue struct {
-	// clients are the calls of Node.Do, oldest first. Invariant: a caller is blocked on each.
-	clients []*call
-	// internal are the calls of Node.submit, oldest first. Invariant: each has one request.
-	internal []*call
+	// clients are the calls of Batcher.Add, oldest first. Invariant: a caller is blocked on each.
+	clients []*Call
+	// internal are the calls of Batcher.Submit, oldest first. Invariant: each has one request.
+	internal []*Call
 	// requests is the number of requests in both.
 	requests int
 	// weight is the weight of all calls, and clientWeight that of the clients' calls.
@@ -24,7 +24,7 @@ type callQueue struct {
 	clientWeight int
 }
 
-func (q *callQueue) push(c *call) {
+func (q *callQueue) push(c *Call) {
 	if c.isInternal() {
 		q.internal = append(q.internal, c)
 	} else {
@@ -34,7 +34,7 @@ func (q *callQueue) push(c *call) {
 }
 
 // count adds a call to the totals, or subtracts it if sign is -1.
-func (q *callQueue) count(c *call, sign int) {
+func (q *callQueue) count(c *Call, sign int) {
 	q.requests += sign * len(c.requests)
 	q.weight += sign * c.weight
 	if !c.isInternal() {
@@ -47,8 +47,8 @@ func (q *callQueue) connections() int { return len(q.clients) }
 
 // cut removes calls with a weight of about limit, and returns them as a batch without sequence numbers. The queue must
 // not be empty. limit must be at least fullBatch, so that any internal call fits into half of it.
-func (q *callQueue) cut(limit int, now time.Duration) *batch {
-	bt := &batch{created: now}
+func (q *callQueue) cut(limit int, now time.Duration) *Batch {
+	bt := &Batch{created: now}
 
 	// Internal calls go first, so that a client sees their effect unless there is a backlog. They leave up to
 	// half of the batch to clients.
@@ -72,7 +72,7 @@ func (q *callQueue) cut(limit int, now time.Duration) *batch {
 // ones. So a single renewal does not wait behind the pipelines of a thousand connections, and no call starves.
 //
 // Calls may overtake each other, because they come from different connections and none of them has been answered.
-func (q *callQueue) cutClients(bt *batch, limit int) {
+func (q *callQueue) cutClients(bt *Batch, limit int) {
 	allFit := bt.weight+q.clientWeight <= limit
 
 	bt.add(q.clients[0])
@@ -80,7 +80,7 @@ func (q *callQueue) cutClients(bt *batch, limit int) {
 	others := q.clients[1:]
 
 	// In the usual cases, the calls to take are at the front of the queue.
-	lighter := func(a, b *call) int { return cmp.Compare(a.weight, b.weight) }
+	lighter := func(a, b *Call) int { return cmp.Compare(a.weight, b.weight) }
 	if allFit || slices.IsSortedFunc(others, lighter) {
 		taken := bt.fill(others, limit)
 		q.clients = slices.Delete(q.clients, 0, 1+taken)
@@ -91,15 +91,15 @@ func (q *callQueue) cutClients(bt *batch, limit int) {
 	slices.SortStableFunc(lightest, lighter)
 	taken := bt.fill(lightest, limit)
 
-	inBatch := map[*call]bool{q.clients[0]: true}
+	inBatch := map[*Call]bool{q.clients[0]: true}
 	for _, c := range lightest[:taken] {
 		inBatch[c] = true
 	}
-	q.clients = slices.DeleteFunc(q.clients, func(c *call) bool { return inBatch[c] })
+	q.clients = slices.DeleteFunc(q.clients, func(c *Call) bool { return inBatch[c] })
 }
 
 // removeClients removes and returns the selected calls of clients.
-func (q *callQueue) removeClients(selected func(*call) bool) (removed []*call) {
+func (q *callQueue) removeClients(selected func(*Call) bool) (removed []*Call) {
 	kept := q.clients[:0]
 	for _, c := range q.clients {
 		if selected(c) {

@@ -1,4 +1,4 @@
-package cluster
+package batcher
 
 import (
 	"bytes"
@@ -17,14 +17,14 @@ const testTerm = 1
 
 // testBatcher is a batcher with a clock that the test sets.
 type testBatcher struct {
-	*batcher
+	*Batcher
 	time time.Duration
 }
 
-func newTestBatcher(t *testing.T, calls ...*call) *testBatcher {
+func newTestBatcher(t *testing.T, calls ...*Call) *testBatcher {
 	t.Helper()
 	b := &testBatcher{}
-	b.batcher = newBatcher(7, semaphore.DefaultLimits(), func() time.Duration { return b.time })
+	b.Batcher = New(7, semaphore.DefaultLimits(), func() time.Duration { return b.time })
 	b.delay.commitTime = maxCommitDelay // as on a slow disk
 	b.Attach(testTerm)
 	for _, c := range calls {
@@ -34,7 +34,7 @@ func newTestBatcher(t *testing.T, calls ...*call) *testBatcher {
 }
 
 // releases is a call with that many requests.
-func releases(count int, started time.Duration) *call {
+func releases(count int, started time.Duration) *Call {
 	var requests []semaphore.Request
 	for i := range count {
 		requests = append(requests, semaphore.Release{Key: "k", Holder: fmt.Sprint(i)})
@@ -42,8 +42,8 @@ func releases(count int, started time.Duration) *call {
 	return newCall(requests, started)
 }
 
-func newCall(requests []semaphore.Request, now time.Duration) *call {
-	c := &call{done: make(chan struct{}, 1)}
+func newCall(requests []semaphore.Request, now time.Duration) *Call {
+	c := &Call{done: make(chan struct{}, 1)}
 	c.reset(requests, now)
 	return c
 }
@@ -55,11 +55,11 @@ func repliesTo(first uint64, count int) fsm.BatchResult {
 // takes returns the header of the next entry's batch, or nil if none is due.
 func (b *testBatcher) takes(t *testing.T, term uint64) []fsm.BatchHeader {
 	t.Helper()
-	own, ok := b.takeEntry(term, forward.Backlog{}, false)
+	own, ok := b.TakeEntry(term, forward.Backlog{}, false)
 	if !ok {
 		return nil
 	}
-	header, err := fsm.CheckBatch(own.data)
+	header, err := fsm.CheckBatch(own.Data)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,15 +81,15 @@ func TestBatchCarriesWholeCallsUpToItsLimit(t *testing.T) {
 }
 
 // repeated is a call with count copies of a request.
-func repeated(count int, request semaphore.Request) *call {
+func repeated(count int, request semaphore.Request) *Call {
 	return newCall(slices.Repeat([]semaphore.Request{request}, count), 0)
 }
 
 func TestRenewalDoesNotWaitForOtherConnections(t *testing.T) {
-	for name, greedy := range map[string]func() *call{
-		"pipelines":    func() *call { return releases(semaphore.MaxBatch, 0) },
-		"listings":     func() *call { return repeated(1, semaphore.Holders{Key: "k", Count: semaphore.MaxCount}) },
-		"large grants": func() *call { return repeated(semaphore.MaxBatch, semaphore.Acquire{Key: "k", Permits: 1 << 40}) },
+	for name, greedy := range map[string]func() *Call{
+		"pipelines":    func() *Call { return releases(semaphore.MaxBatch, 0) },
+		"listings":     func() *Call { return repeated(1, semaphore.Holders{Key: "k", Count: semaphore.MaxCount}) },
+		"large grants": func() *Call { return repeated(semaphore.MaxBatch, semaphore.Acquire{Key: "k", Permits: 1 << 40}) },
 	} {
 		b := newTestBatcher(t)
 		for range 100 {
@@ -120,9 +120,7 @@ func TestClientDoesNotWaitForABacklogOfInternalCalls(t *testing.T) {
 	const backlog = 10 * maxBatchWeight
 	b := newTestBatcher(t)
 	for i := range uint64(backlog) {
-		c := &call{}
-		c.reset([]semaphore.Request{fsm.CancelWait{Ticket: semaphore.Ticket{Number: i}}}, 0)
-		b.add(c)
+		b.Submit(fsm.CancelWait{Ticket: semaphore.Ticket{Number: i}})
 	}
 	busy := releases(semaphore.MaxBatch, 0)
 	b.add(busy)
@@ -145,7 +143,7 @@ func TestClientDoesNotWaitForABacklogOfInternalCalls(t *testing.T) {
 			}
 		}
 	}
-	if !b.idle() {
+	if !b.Idle() {
 		t.Error("calls are left")
 	}
 }
@@ -175,8 +173,8 @@ func TestSecondEntryIsSentOnlyIfItIsFull(t *testing.T) {
 	if b.takes(t, testTerm) != nil {
 		t.Error("a third entry is sent while two are in flight")
 	}
-	b.entryApplied(testTerm, nil, 0)
-	b.complete(repliesTo(1, 1))
+	b.EntryApplied(testTerm, nil, 0)
+	b.Complete(repliesTo(1, 1))
 	if b.takes(t, testTerm) == nil {
 		t.Error("nothing is sent although one entry was applied")
 	}
@@ -202,7 +200,7 @@ func TestBatchThatIsSentAgainWaitsOnlyForWhatIsLeft(t *testing.T) {
 	c := newCall([]semaphore.Request{semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: 3 * time.Second}}, 0)
 	b := newTestBatcher(t, c)
 	b.takes(t, testTerm)
-	b.resend()
+	b.Resend()
 	b.time = time.Second
 	b.takes(t, testTerm)
 	want := fsm.AppendRequest(nil, semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: 2 * time.Second})
@@ -214,7 +212,7 @@ func TestBatchThatIsSentAgainWaitsOnlyForWhatIsLeft(t *testing.T) {
 func TestCallersGetAnAnswerInTime(t *testing.T) {
 	const hold = 5 * time.Second
 	waiting := []semaphore.Request{semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: time.Second}}
-	sent := func(b *testBatcher) { b.takeEntry(testTerm, forward.Backlog{}, false) }
+	sent := func(b *testBatcher) { b.TakeEntry(testTerm, forward.Backlog{}, false) }
 	for _, c := range []struct {
 		name     string
 		requests []semaphore.Request
@@ -222,25 +220,25 @@ func TestCallersGetAnAnswerInTime(t *testing.T) {
 		by       time.Duration
 		want     error
 	}{
-		{"not sent", releases(1, 0).requests, func(*testBatcher) {}, hold, errNotApplied},
-		{"sent", releases(1, 0).requests, sent, hold, errUncertain},
-		{"not sent, with WAIT", waiting, func(*testBatcher) {}, 2 * time.Second, errNotApplied},
-		{"sent, with WAIT", waiting, sent, 2 * time.Second, errUncertain},
+		{"not sent", releases(1, 0).requests, func(*testBatcher) {}, hold, ErrNotApplied},
+		{"sent", releases(1, 0).requests, sent, hold, ErrUncertain},
+		{"not sent, with WAIT", waiting, func(*testBatcher) {}, 2 * time.Second, ErrNotApplied},
+		{"sent, with WAIT", waiting, sent, 2 * time.Second, ErrUncertain},
 		{"sent to a leader whose term is over", releases(1, 0).requests, func(b *testBatcher) {
 			sent(b)
-			b.entryApplied(testTerm+1, nil, 0)
-		}, hold, errNotApplied},
+			b.EntryApplied(testTerm+1, nil, 0)
+		}, hold, ErrNotApplied},
 		{"refused", releases(1, 0).requests, func(b *testBatcher) {
-			own, _ := b.takeEntry(testTerm, forward.Backlog{}, false)
-			b.rejected(own.batch)
-		}, hold, errNotApplied},
+			own, _ := b.TakeEntry(testTerm, forward.Backlog{}, false)
+			b.Rejected(own.Batch)
+		}, hold, ErrNotApplied},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			one := newCall(c.requests, 0)
 			b := newTestBatcher(t, one)
 			c.prepare(b)
 			b.time = c.by - 200*time.Millisecond
-			untilNext := b.abandonOverdue(hold)
+			untilNext := b.AbandonOverdue(hold)
 			if one.err != nil {
 				t.Fatal("the caller gets an answer too early")
 			}
@@ -248,16 +246,32 @@ func TestCallersGetAnAnswerInTime(t *testing.T) {
 				t.Errorf("the next check is at %v, after the deadline at %v", b.time+untilNext, c.by)
 			}
 			b.time = c.by
-			b.abandonOverdue(hold)
+			b.AbandonOverdue(hold)
 			<-one.done
 			if got := one.err; got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 			b.Attach(testTerm + 1)
-			if own, ok := b.takeEntry(testTerm+1, forward.Backlog{}, false); ok && !bytes.HasSuffix(own.data, fsm.AppendRequest(nil, fsm.Noop{})) {
+			if own, ok := b.TakeEntry(testTerm+1, forward.Backlog{}, false); ok && !bytes.HasSuffix(own.Data, fsm.AppendRequest(nil, fsm.Noop{})) {
 				t.Errorf("an abandoned request is sent again as %q, want a no-op", one.encoded)
 			}
 		})
+	}
+}
+
+// A connection with asynchronous waits has other work to do, so it must not be held for a whole WAIT.
+func TestUnresolvedAsyncAcquireIsHeldLikeOtherRequests(t *testing.T) {
+	const hold = 5 * time.Second
+	request := semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: time.Hour}
+	blocking := Call{requests: []semaphore.Request{request}}
+	if got := blocking.deadline(hold, true); got < time.Hour {
+		t.Errorf("a blocking request is abandoned after %v, want its whole WAIT", got)
+	}
+
+	request.Async = true
+	async := Call{requests: []semaphore.Request{request}}
+	if got := async.deadline(hold, true); got != hold {
+		t.Errorf("an asynchronous request is abandoned after %v, want %v", got, hold)
 	}
 }
 
@@ -266,10 +280,10 @@ func TestClosedBatcherFailsAllCalls(t *testing.T) {
 	b := newTestBatcher(t, sent)
 	b.takes(t, testTerm)
 	b.add(queued)
-	b.close()
+	b.Close()
 	<-sent.done
 	<-queued.done
-	if sent.err != errUncertain || queued.err != semaphore.ErrShutdown {
+	if sent.err != ErrUncertain || queued.err != semaphore.ErrShutdown {
 		t.Errorf("sent: %v, queued: %v, want uncertain and stopped", sent.err, queued.err)
 	}
 	late := releases(1, 0)
@@ -283,23 +297,23 @@ func TestSnapshotCompletesWhatItContains(t *testing.T) {
 	b.takes(t, testTerm)
 	b.add(releases(fullBatch, 0))
 	b.takes(t, testTerm)
-	if done := b.completeBefore(2); len(done) != 1 || done[0].first != 1 {
+	if done := b.CompleteBefore(2); len(done) != 1 || done[0].first != 1 {
 		t.Fatalf("got %v, want the first batch", done)
 	}
-	b.resend()
+	b.Resend()
 	wantBatches(t, "afterwards", b.takes(t, testTerm), fsm.BatchHeader{Process: 7, First: 2, Requests: fullBatch})
 }
 
 func TestRepliesHaveToFitTheBatch(t *testing.T) {
 	b := newTestBatcher(t, releases(2, 0))
 	b.takes(t, testTerm)
-	if _, err := b.complete(repliesTo(1, 1)); !errors.Is(err, errReplyCount) {
+	if _, err := b.Complete(repliesTo(1, 1)); !errors.Is(err, errReplyCount) {
 		t.Errorf("one reply to two requests: got %v, want %v", err, errReplyCount)
 	}
-	if done, err := b.complete(repliesTo(1, 2)); done == nil || err != nil {
+	if done, err := b.Complete(repliesTo(1, 2)); done == nil || err != nil {
 		t.Errorf("got %v and %v, want the batch", done, err)
 	}
-	if done, err := b.complete(repliesTo(1, 2)); done != nil || err != nil {
+	if done, err := b.Complete(repliesTo(1, 2)); done != nil || err != nil {
 		t.Errorf("again: got %v and %v, want nothing", done, err)
 	}
 }
@@ -308,7 +322,7 @@ func TestFollowerSendsAgainAfterSnapshotCompletesItsBatch(t *testing.T) {
 	b := newTestBatcher(t, releases(1, 0))
 	b.Take(testTerm)
 	b.add(releases(1, 0))
-	b.completeBefore(2)
+	b.CompleteBefore(2)
 	if data, _, _ := b.Take(testTerm); data == nil {
 		t.Error("got no batch, want the next one")
 	}
@@ -317,22 +331,22 @@ func TestFollowerSendsAgainAfterSnapshotCompletesItsBatch(t *testing.T) {
 func TestCommitDelayCountsForwardedConnections(t *testing.T) {
 	b := newTestBatcher(t)
 	all := forward.Backlog{Requests: 16, Connections: 16}
-	b.takeEntry(testTerm, all, false)
-	b.entryApplied(testTerm, nil, 16)
-	if own, ok := b.takeEntry(testTerm, forward.Backlog{Requests: 16, Connections: 8}, false); ok || own.delay != maxCommitDelay {
-		t.Errorf("with 8 of 16 clients: got a delay of %v, want %v", own.delay, maxCommitDelay)
+	b.TakeEntry(testTerm, all, false)
+	b.EntryApplied(testTerm, nil, 16)
+	if own, ok := b.TakeEntry(testTerm, forward.Backlog{Requests: 16, Connections: 8}, false); ok || own.Delay != maxCommitDelay {
+		t.Errorf("with 8 of 16 clients: got a delay of %v, want %v", own.Delay, maxCommitDelay)
 	}
-	if _, ok := b.takeEntry(testTerm, all, false); !ok {
+	if _, ok := b.TakeEntry(testTerm, all, false); !ok {
 		t.Error("with all clients: got a delay, want an entry")
 	}
-	b.entryApplied(testTerm, nil, 16)
-	if _, ok := b.takeEntry(testTerm, forward.Backlog{}, true); !ok {
+	b.EntryApplied(testTerm, nil, 16)
+	if _, ok := b.TakeEntry(testTerm, forward.Backlog{}, true); !ok {
 		t.Error("an urgent entry is delayed")
 	}
 }
 
 func TestCommitDelayWaitsOnlyForConnectionsThatCanSend(t *testing.T) {
-	blocking := forHolder("h", time.Minute)
+	blocking := semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: time.Minute}
 	async := blocking
 	async.Async = true
 	queued := semaphore.Reply{Value: fsm.Queued{}}
@@ -358,11 +372,11 @@ func TestCommitDelayWaitsOnlyForConnectionsThatCanSend(t *testing.T) {
 			result := fsm.BatchResult{Process: b.process, First: 1, Replies: slices.Repeat([]semaphore.Reply{test.reply}, 16)}
 			if role == "leader" {
 				b.takes(t, testTerm)
-				b.entryApplied(testTerm, []fsm.BatchResult{result}, 0)
+				b.EntryApplied(testTerm, []fsm.BatchResult{result}, 0)
 			} else {
 				b.Take(testTerm)
 			}
-			b.complete(result)
+			b.Complete(result)
 
 			if delayed := !b.add(releases(1, 0)); delayed != test.wantDelay {
 				t.Errorf("%s, %s: the next request is delayed: %t, want %t", role, test.name, delayed, test.wantDelay)
@@ -378,18 +392,18 @@ func TestCallThatIsAbandonedRightAfterAResendBecomesANoop(t *testing.T) {
 	b := newTestBatcher(t, c)
 
 	b.time = hold - maxEncodingAge/2
-	own, _ := b.takeEntry(testTerm, forward.Backlog{}, false)
-	b.rejected(own.batch)
+	own, _ := b.TakeEntry(testTerm, forward.Backlog{}, false)
+	b.Rejected(own.Batch)
 
 	b.time = hold
-	b.abandonOverdue(hold)
-	if c.err != errNotApplied {
-		t.Fatalf("got %v, want %v", c.err, errNotApplied)
+	b.AbandonOverdue(hold)
+	if c.err != ErrNotApplied {
+		t.Fatalf("got %v, want %v", c.err, ErrNotApplied)
 	}
 
 	b.Attach(testTerm + 1)
-	own, _ = b.takeEntry(testTerm+1, forward.Backlog{}, false)
-	if !bytes.HasSuffix(own.data, fsm.AppendRequest(nil, fsm.Noop{})) {
+	own, _ = b.TakeEntry(testTerm+1, forward.Backlog{}, false)
+	if !bytes.HasSuffix(own.Data, fsm.AppendRequest(nil, fsm.Noop{})) {
 		t.Errorf("the request is sent again as %q, want a no-op", c.encoded)
 	}
 }
@@ -399,7 +413,7 @@ func TestTemplateIsSentOnceAndSurvivesAnAbandonedCall(t *testing.T) {
 	for i := range 500 {
 		groups = append(groups, semaphore.SetGroup{Group: fmt.Sprint("tenant-", i), Weight: semaphore.SomeInt(2)})
 	}
-	firstUse := func() *call {
+	firstUse := func() *Call {
 		template := semaphore.NewTemplate(semaphore.SomeInt(2), semaphore.Settings{}, groups)
 		return newCall([]semaphore.Request{semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Template: template}}, 0)
 	}
@@ -408,10 +422,10 @@ func TestTemplateIsSentOnceAndSurvivesAnAbandonedCall(t *testing.T) {
 
 	// The first leader is lost with the batch, and the client gives up. The next copy must still store the template.
 	b.time = time.Hour
-	b.abandonOverdue(time.Second)
+	b.AbandonOverdue(time.Second)
 	b.Attach(testTerm + 1)
 	resent, _, _ := b.Take(testTerm + 1)
-	if _, err := b.complete(repliesTo(1, 2)); err != nil {
+	if _, err := b.Complete(repliesTo(1, 2)); err != nil {
 		t.Fatal(err)
 	}
 	b.add(firstUse())

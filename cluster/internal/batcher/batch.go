@@ -1,4 +1,4 @@
-package cluster
+package batcher
 
 import (
 	"slices"
@@ -48,10 +48,10 @@ func weightOf(requests []semaphore.Request, size int) int {
 	return max(weight, size/bytesPerWeight)
 }
 
-// batch is a group of calls that are sent together.
-type batch struct {
+// Batch is a group of calls that are sent together.
+type Batch struct {
 	// These fields do not change once the batch is outstanding.
-	calls    []*call
+	calls    []*Call
 	first    uint64          // sequence number of the first request
 	requests int             // in all calls
 	weight   int             // of all calls
@@ -63,20 +63,36 @@ type batch struct {
 	copies int    // how often it was sent, minus the copies that are known to have failed
 }
 
-func (bt *batch) add(c *call) {
+// Created returns when the batch was cut from the queue.
+func (bt *Batch) Created() time.Duration { return bt.created }
+
+// Calls is an iterator over the calls, each with the sequence number of its first request. Use it only on a batch
+// that Complete or CompleteBefore has returned. Until then, the batcher can abandon its calls at any time.
+func (bt *Batch) Calls(yield func(first uint64, c *Call) bool) {
+	first := bt.first
+	for _, c := range bt.calls {
+		next := first + uint64(len(c.requests)) // before yield, which may answer the call and so give it away
+		if !yield(first, c) {
+			return
+		}
+		first = next
+	}
+}
+
+func (bt *Batch) add(c *Call) {
 	bt.calls = append(bt.calls, c)
 	bt.requests += len(c.requests)
 	bt.weight += c.weight
 }
 
-func (bt *batch) prepend(c *call) {
+func (bt *Batch) prepend(c *Call) {
 	bt.calls = slices.Insert(bt.calls, 0, c)
 	bt.requests += len(c.requests)
 	bt.weight += c.weight
 }
 
 // allRequests is an iterator over the requests of all calls.
-func (bt *batch) allRequests(yield func(semaphore.Request) bool) {
+func (bt *Batch) allRequests(yield func(semaphore.Request) bool) {
 	for _, c := range bt.calls {
 		for _, request := range c.requests {
 			if !yield(request) {
@@ -88,7 +104,7 @@ func (bt *batch) allRequests(yield func(semaphore.Request) bool) {
 
 // fill adds calls from the front of a queue, until the weight of the batch would exceed limit. It returns the number
 // of calls that it took.
-func (bt *batch) fill(queue []*call, limit int) (taken int) {
+func (bt *Batch) fill(queue []*Call, limit int) (taken int) {
 	for taken < len(queue) && bt.weight+queue[taken].weight <= limit {
 		bt.add(queue[taken])
 		taken++
@@ -97,11 +113,11 @@ func (bt *batch) fill(queue []*call, limit int) (taken int) {
 }
 
 // encode returns the batch as it appears in a log entry.
-func (bt *batch) encode(process uint64, limits semaphore.Limits, now time.Duration) []byte {
+func (bt *Batch) encode(process uint64, limits semaphore.Limits, now time.Duration) []byte {
 	size := 0
 	for _, c := range bt.calls {
 		// Each call was encoded by its caller, outside the lock. Repeat that only if the result is out of date.
-		if c.isAbandoned() || now-c.encodedAt > maxEncodingAge {
+		if c.IsAbandoned() || now-c.encodedAt > maxEncodingAge {
 			c.encode(now)
 		}
 		size += len(c.encoded)
@@ -117,9 +133,9 @@ func (bt *batch) encode(process uint64, limits semaphore.Limits, now time.Durati
 
 // countCallers counts the client connections that are blocked on the calls. A connection has at most one call at a
 // time.
-func countCallers(calls []*call) (callers forward.Callers) {
+func countCallers(calls []*Call) (callers forward.Callers) {
 	for _, c := range calls {
-		if !c.hasCaller() {
+		if !c.HasCaller() {
 			continue
 		}
 		callers.Connections++
