@@ -8,8 +8,56 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// check verifies every invariant. ReadSnapshot must reject any snapshot whose state would fail it.
+// check verifies every invariant.
 func (s *State) check() error {
+	if err := s.checkIntegrity(); err != nil {
+		return err
+	}
+	for _, rec := range s.records.Values() {
+		if err := s.byName.get(rec.name).checkScheduling(); err != nil {
+			return fmt.Errorf("semaphore %q: %w", rec.name, err)
+		}
+	}
+	return nil
+}
+
+// checkScheduling verifies that Apply has left nothing undone, except in the backlog. A state that fails it serves
+// waiters late or in the wrong order, but it keeps the capacity. ReadSnapshot accepts such a state.
+func (sem *semState) checkScheduling() error {
+	if sc := sem.rec.scheduler; sc != nil {
+		for _, stored := range sc.groups.Values() {
+			if !sem.inItsPlace(sc.byName.get(stored.name)) {
+				return fmt.Errorf("group %+v is in the wrong place", stored)
+			}
+		}
+	}
+
+	for _, w := range sem.queued() {
+		if sem.rec.hasReviewed(w) && sem.checkSize(w.group(), w.permits, w.cost) != nil {
+			return fmt.Errorf("%q waits for more than it can ever get", w.holder())
+		}
+	}
+
+	hasBacklog := sem.rec.unserved || sem.rec.reviewing
+	if !hasBacklog && (sem.nextToGrant() != nil || sem.toPassOver() != nil) {
+		return errors.New("the next waiter could have been granted")
+	}
+	return nil
+}
+
+// inItsPlace reports whether the place of g matches its state.
+func (sem *semState) inItsPlace(g *group) bool {
+	// A review may not have compared the group with a new GROUPLIMIT yet.
+	if sem.rec.reviewing && g.queue.Len() > 0 && !g.throttle.closed {
+		return g.ranked() || g.place == placeNone
+	}
+	placed := *g
+	sem.rec.scheduler.choosePlace(&placed)
+	return placed.place == g.place
+}
+
+// checkIntegrity verifies all other invariants. ReadSnapshot must reject any snapshot whose state would fail it.
+func (s *State) checkIntegrity() error {
 	sum, queues, due := Stats{}, 0, 0
 	var err error
 	s.records.Scan(func(id uint64, rec *record) bool {
@@ -137,7 +185,7 @@ func (s *State) checkScheduler(sem *semState) error {
 	var weight int64
 	for _, stored := range sc.groups.Values() {
 		g := sc.byName.get(stored.name)
-		if g.storedGroup != stored || !sem.inItsPlace(g) || !g.throttle.valid(s.now) {
+		if g.storedGroup != stored || !g.throttle.valid(s.now) {
 			return fmt.Errorf("group %+v is not the one stored, or is invalid", g.storedGroup)
 		}
 		places[g.place]++
@@ -262,7 +310,6 @@ func (s *State) checkQueue(sem *semState) error {
 	}
 	for _, w := range sem.waiters.heap {
 		stored, _ := sem.rec.queue.Get(w.sortKey)
-		reviewed := sem.rec.hasReviewed(w)
 		if w.disconnected() {
 			disconnected++
 		}
@@ -273,15 +320,10 @@ func (s *State) checkQueue(sem *semState) error {
 			return fmt.Errorf("arrival %d does not exist yet", w.arrival)
 		case sem.grants.find(w.holder()) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
-		case reviewed && sem.checkSize(w.group(), w.permits, w.cost) != nil:
-			return fmt.Errorf("%q waits for more than the capacity", w.holder())
 		}
 	}
 	if disconnected != sem.waiters.disconnected {
 		return fmt.Errorf("%d disconnected waiters, want %d", sem.waiters.disconnected, disconnected)
-	}
-	if !sem.rec.unserved && !sem.rec.reviewing && (sem.nextToGrant() != nil || sem.toPassOver() != nil) {
-		return fmt.Errorf("the head of the queue waits though it fits")
 	}
 	return nil
 }

@@ -18,6 +18,10 @@ import (
 //
 // The checksum is at the end, so ReadSnapshot builds the state from data that it cannot trust yet. It therefore checks
 // the invariants of each item before it adds the item.
+//
+// It accepts a state that is only badly scheduled, such as one with a waiter that could have been granted. All nodes
+// have the same snapshot, so a harmless bug in the scheduler would otherwise keep all of them from starting. It does not
+// repair such a state either, because the nodes that keep running would not. The tests check the scheduling.
 func ReadSnapshot(r io.Reader) (*State, error) {
 	in := &snapshotReader{src: bufio.NewReaderSize(r, flushSize)}
 	in.buf.Grow(flushSize) // unmarshal uses the spare capacity
@@ -455,20 +459,6 @@ func (in *snapshotReader) completeSemaphore(sem *semState) error {
 	if err := in.completeGroups(sem); err != nil {
 		return err
 	}
-
-	// Apply leaves no waiter in the queue that can never be granted, or that can be granted now, except in the backlog.
-	for _, w := range sem.queued() {
-		if !sem.rec.hasReviewed(w) {
-			break
-		}
-		if err := sem.checkSize(w.group(), w.permits, w.cost); err != nil {
-			return err
-		}
-	}
-	hasBacklog := sem.rec.unserved || sem.rec.reviewing
-	if !hasBacklog && (sem.nextToGrant() != nil || sem.toPassOver() != nil) {
-		return errors.New("the next waiter could have been granted")
-	}
 	in.state.schedule(sem)
 	return nil
 }
@@ -510,25 +500,13 @@ func (in *snapshotReader) completeGroups(sem *semState) error {
 	turns := make(map[uint64]bool)
 	for _, stored := range sc.groups.Values() {
 		g := sc.byName.get(stored.name)
+		// Turns break the ties in the ranking. Equal ones would leave the order to the history of a heap, which differs
+		// between nodes.
 		if turns[g.turn] {
 			return errors.New("two groups have the same turn")
-		}
-		if !sem.inItsPlace(g) {
-			return errors.New("group in the wrong place")
 		}
 		turns[g.turn] = true
 		sc.track(g)
 	}
 	return nil
-}
-
-// inItsPlace reports whether the place of g matches its state.
-func (sem *semState) inItsPlace(g *group) bool {
-	// A review may not have compared the group with a new GROUPLIMIT yet.
-	if sem.rec.reviewing && g.queue.Len() > 0 && !g.throttle.closed {
-		return g.ranked() || g.place == placeNone
-	}
-	placed := *g
-	sem.rec.scheduler.choosePlace(&placed)
-	return placed.place == g.place
 }

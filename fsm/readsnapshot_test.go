@@ -10,6 +10,8 @@ import (
 	"testing/iotest"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -37,7 +39,8 @@ func sampleState(t testing.TB) *State {
 	return s
 }
 
-// FuzzReadSnapshot checks that a snapshot with a correct checksum gives an error or a state that passes check.
+// FuzzReadSnapshot checks that a snapshot with a correct checksum gives an error or a state that passes
+// checkIntegrity.
 func FuzzReadSnapshot(f *testing.F) {
 	whole := snapshotOf(f, sampleState(f))
 	f.Add(whole)
@@ -64,7 +67,7 @@ func FuzzReadSnapshot(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := s.check(); err != nil {
+		if err := s.checkIntegrity(); err != nil {
 			t.Fatalf("ReadSnapshot accepted an invalid state: %v", err)
 		}
 		if again := snapshotOf(t, s); !bytes.Equal(again, data) {
@@ -90,6 +93,100 @@ func TestDamagedSnapshotIsAnError(t *testing.T) {
 	if _, err := ReadSnapshot(bytes.NewReader(append(bytes.Clone(whole), 0))); err == nil {
 		t.Error("a trailing byte was accepted")
 	}
+}
+
+// setCapacityOnly changes the capacity like a Resize that forgets the waiters.
+func setCapacityOnly(s *State, sem *semState, capacity int64) { s.mutable(sem).capacity = capacity }
+
+// misplace moves a group, whatever its state.
+func misplace(s *State, sem *semState, name string, to place) {
+	sc := s.mutableScheduler(sem)
+	g := sc.byName.get(name)
+	sc.untrack(g)
+	g.place = to
+	sc.groups.Set(g.id, g.storedGroup)
+	sc.track(g)
+	s.schedule(sem)
+}
+
+// restart returns the state of a node that starts from a snapshot of s. It does not check the scheduling.
+func restart(t fataler, s *State) *State {
+	t.Helper()
+	restarted, err := ReadSnapshot(bytes.NewReader(snapshotOf(t, s)))
+	if err != nil {
+		t.Fatalf("read snapshot: %v", err)
+	}
+	if err := restarted.checkIntegrity(); err != nil {
+		t.Fatalf("check after reading a snapshot: %v", err)
+	}
+	return restarted
+}
+
+func TestBadlyScheduledStateIsRead(t *testing.T) {
+	// Each key is a part of the error that check must report.
+	for symptom, bug := range map[string]func(*State, *semState){
+		"could have been granted":   func(s *State, sem *semState) { setCapacityOnly(s, sem, 4) },
+		"more than it can ever get": func(s *State, sem *semState) { setCapacityOnly(s, sem, 1) },
+		"in the wrong place":        func(s *State, sem *semState) { misplace(s, sem, "g", placeNone) },
+	} {
+		t.Run(symptom, func(t *testing.T) {
+			s := New()
+			applyAll(t, s, 0,
+				semaphore.Create{Key: "k", Capacity: 2},
+				acquire("holder", 2, time.Hour, 0),
+				semaphore.Acquire{Key: "k", Holder: "waiter", Group: "g", Permits: 2, Wait: time.Minute})
+			bug(s, s.byName.get("k"))
+
+			restarted := restart(t, s)
+			if err := restarted.check(); err == nil || !strings.Contains(err.Error(), symptom) {
+				t.Errorf("the check reports %v, want %q", err, symptom)
+			}
+
+			// The damage ends with the wait, at the latest.
+			applyAll(t, restarted, Time(micros(2*time.Minute)), Noop{})
+			if err := restarted.check(); err != nil {
+				t.Errorf("after the end of the wait: %v", err)
+			}
+		})
+	}
+}
+
+// Before each entry, a bug schedules a random state badly. Apply must return, and a replica that restarts must agree with
+// one that does not.
+func TestBadSchedulingCannotCrashOrSplitTheReplicas(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		g := newGenerator(NewestVersion, seededIntN(rapid.Uint64().Draw(rt, "seed")))
+		running := New()
+		for range 40 {
+			if sem := running.byName.get(g.key()); sem != nil {
+				scheduleBadly(g, running, sem)
+			}
+			restarted := restart(rt, running)
+
+			entry := g.step(running).encode()
+			mustApply(rt, running, entry, wantAll)
+			mustApply(rt, restarted, entry, nil)
+			if err := running.checkIntegrity(); err != nil {
+				rt.Fatalf("check: %v", err)
+			}
+			if !bytes.Equal(snapshotOf(rt, running), snapshotOf(rt, restarted)) {
+				rt.Fatalf("the replicas differ")
+			}
+		}
+	})
+}
+
+// scheduleBadly changes the capacity of sem, or the place of one of its groups, and does nothing that should follow.
+func scheduleBadly(g *generator, s *State, sem *semState) {
+	sc := sem.rec.scheduler
+	if sc == nil || sc.groups.Len() == 0 || g.n(0, 2) == 0 {
+		setCapacityOnly(s, sem, int64(g.n(0, 6)))
+		return
+	}
+
+	const unknownPlace = placeIdle + 1
+	name := pick(g, sc.groups.Values()...).name
+	misplace(s, sem, name, pick(g, placeNone, placeByTime, placeByShare, placeAsleep, placeIdle, unknownPlace))
 }
 
 func TestReadSnapshotDoesNotBufferItsInput(t *testing.T) {

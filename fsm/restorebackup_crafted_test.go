@@ -62,7 +62,8 @@ func setToExtreme(g *generator, scalar reflect.Value) {
 }
 
 // FuzzRestore changes bytes, so it rarely finds a field that the encoding has left out as zero. This test changes fields.
-// If the backup is accepted, a replica that restarts after each later entry must agree with one that does not.
+// If the backup is accepted, a replica that restarts after each later entry must agree with one that does not. Its
+// state is not even badly scheduled, because a restore takes no waiters and chooses the place of each group anew.
 func TestCraftedBackupCannotCrashOrSplitTheReplicas(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := newGenerator(NewestVersion, seededIntN(rapid.Uint64().Draw(rt, "seed")))
