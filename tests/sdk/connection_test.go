@@ -167,7 +167,7 @@ func TestStalledTriesGiveUpTogether(t *testing.T) {
 	runAlone(t, setup{modes: "one"}, func(f *fixture) {
 		f.setCapacity("s", 0)
 		network := f.proxy()
-		network.HoldAcquires()
+		network.Hold("SEM.ACQUIRE")
 		defer network.Restore()
 		tasks := f.client("addrs="+network.Addr, "retry=4000").startMany(1000, "s", "wait=0")
 		testutil.Until(f, "all requests have ended", func() bool {

@@ -118,7 +118,7 @@ func TestPromptGrantAfterNodeLeavesBalancer(t *testing.T) {
 	runAlone(t, setup{modes: "balancer", partitions: true}, func(f *fixture) {
 		f.wantPromptGrant(func() {
 			f.cutOff()
-			f.balancer.TakeOut(f.nodes[0].Addr)
+			f.balancer.SetTargets(f.nodes[1:].Addrs()...)
 		})
 	})
 }
@@ -168,7 +168,7 @@ func TestCancelWhileRequestIsOnItsWay(t *testing.T) {
 		c := f.client("addrs=" + network.Addr)
 		c.hold("s", "capacity=1").finish()
 
-		network.HoldAcquires()
+		network.Hold("SEM.ACQUIRE")
 		waiter := c.start("s")
 		testutil.Until(f, "the proxy holds the request", func() bool { return network.Held() > 0 })
 		waiter.send("cancel")

@@ -17,7 +17,7 @@ type state int
 const (
 	forwarding      state = iota
 	holding               // both directions stall, but connections stay open
-	holdingAcquires       // a connection stalls when it sends SEM.ACQUIRE
+	holdingCommand        // a connection stalls when it sends Proxy.command
 	droppingReplies       // only requests are forwarded
 	rejecting             // new connections are closed at once
 )
@@ -38,6 +38,7 @@ type Proxy struct {
 	mu      sync.Mutex
 	targets []string // never empty; the first one gets the next connection
 	state   state
+	command string        // the name that Hold has set
 	changed chan struct{} // closed when the state changes
 	conns   map[net.Conn]bool
 	limit   byteLimit
@@ -72,12 +73,12 @@ func Serve(l net.Listener, targets ...string) *Proxy {
 	return p
 }
 
-// TakeOut sends no more connections to a target, which must not be the last one. Its connections stay open, as they
-// do when a Kubernetes pod stops being ready.
-func (p *Proxy) TakeOut(target string) {
+// SetTargets replaces the targets with at least one other. The connections to the previous ones stay open, as they do
+// when a Kubernetes pod stops being ready.
+func (p *Proxy) SetTargets(targets ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.targets = slices.DeleteFunc(p.targets, func(t string) bool { return t == target })
+	p.targets = slices.Clone(targets)
 }
 
 // Accepted returns how many connections clients have opened so far.
@@ -89,8 +90,14 @@ func (p *Proxy) Open() int64 { return p.open.Load() }
 // Silence holds all traffic without closing connections, like an unplugged cable.
 func (p *Proxy) Silence() { p.set(holding) }
 
-// HoldAcquires stalls each connection when it sends SEM.ACQUIRE. New connections still pass their handshake.
-func (p *Proxy) HoldAcquires() { p.set(holdingAcquires) }
+// Hold stalls each connection when it sends a command, such as "SEM.ACQUIRE". New connections still pass their
+// handshake. Restore delivers the command even if its client has disconnected meanwhile.
+func (p *Proxy) Hold(command string) {
+	p.mu.Lock()
+	p.command = command
+	p.mu.Unlock()
+	p.set(holdingCommand)
+}
 
 // Held returns how often the proxy has started to hold traffic.
 func (p *Proxy) Held() int64 { return p.held.Load() }
@@ -165,6 +172,12 @@ func (p *Proxy) currentState() (state, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.state, p.changed
+}
+
+func (p *Proxy) containsCommand(data []byte) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return bytes.Contains(data, []byte(p.command))
 }
 
 func (p *Proxy) accept() {
@@ -253,7 +266,7 @@ func (p *Proxy) deliver(to io.Writer, data []byte, replies bool) bool {
 	for {
 		s, changed := p.currentState()
 		switch {
-		case s == holding, s == holdingAcquires && bytes.Contains(data, []byte("SEM.ACQUIRE")):
+		case s == holding, s == holdingCommand && p.containsCommand(data):
 			p.held.Add(1)
 			<-changed
 			continue
