@@ -333,7 +333,7 @@ func (a *acquisition) abandon(err error) {
 func (a *acquisition) cleanUp(mayBeQueued bool) {
 	ctx := context.Background() // the commands end with the retry timeout, or with Close
 	if mayBeQueued {
-		_, _ = a.client.remove(ctx, a.appendOwner([]any{"SEM.CANCEL", a.name, a.holder}))
+		_, _ = a.client.remove(ctx, idempotent, a.appendOwner([]any{"SEM.CANCEL", a.name, a.holder}))
 	}
 
 	// SEM.CANCEL makes the server end the wait. Its outcome can still be a grant that came first.
@@ -353,9 +353,9 @@ func (a *acquisition) cleanUp(mayBeQueued bool) {
 	switch {
 	case a.unresolved > 0 && !a.mayShareHolder():
 		// An attempt whose result we never saw may have been granted. Its token is unknown, so release by holder
-		// ID.
-		_, _ = a.client.remove(ctx, a.appendOwner(release))
+		// ID. A late copy cannot hit a later grant, because either the owner or the random ID belongs to this call alone.
+		_, _ = a.client.remove(ctx, idempotent, a.appendOwner(release))
 	case a.ownToken != 0:
-		_, _ = a.client.remove(ctx, appendToken(release, a.ownToken))
+		_, _ = a.client.remove(ctx, idempotent, appendToken(release, a.ownToken))
 	}
 }

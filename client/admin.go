@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -158,7 +159,7 @@ func (c *Client) Delete(ctx context.Context, name string, force bool) (bool, err
 	return querySlow[bool](ctx, c, atMostOnce, probeReady, args...)
 }
 
-// AnyToken makes Release and Renew match the holder's grant regardless of its token.
+// AnyToken makes Release and Renew apply to the grant that the holder has now, whatever its token.
 // It is not zero, so that an unset variable never matches.
 const AnyToken int64 = -1 << 63
 
@@ -169,11 +170,10 @@ func appendToken(args []any, token int64) []any {
 	return append(args, "TOKEN", token)
 }
 
-// Removal is the result of Release, ForceRelease or Cancel.
+// Removal is the result of Release or ForceRelease.
 type Removal int
 
-// The results of Release and Cancel. After each of them, the grant or waiter does not exist, unless the call has
-// also returned an error.
+// The results of Release. After each of them, the grant does not exist, unless the call has also returned an error.
 const (
 	NotFound     Removal = iota // there was nothing to remove
 	Removed                     // this call removed it
@@ -184,7 +184,8 @@ const (
 type ReleaseOption func(*releaseRequest)
 
 type releaseRequest struct {
-	cost *int64 // nil lets the estimate stand
+	force bool
+	cost  *int64 // nil lets the estimate stand
 }
 
 // RealCost replaces the estimate of the grant, as [Permit.Settle] does. Only the release that removes the grant
@@ -193,38 +194,61 @@ func RealCost(n int64) ReleaseOption { return func(r *releaseRequest) { r.cost =
 
 // Release releases a grant on behalf of its holder, for example after [Permit.Detach]. If you have the Permit, use
 // [Permit.Release].
+//
+// With AnyToken, Release first looks the token up among the holders, so that a delayed copy of the request cannot release
+// a later grant. If the user may not list them, the release names no token, and is not repeated after a lost reply.
 func (c *Client) Release(ctx context.Context, name, holder string, token int64, options ...ReleaseOption) (Removal, error) {
-	return c.release(ctx, []any{"SEM.RELEASE", name, holder}, token, options)
+	return c.release(ctx, name, holder, token, releaseRequest{}, options)
 }
 
 // ForceRelease is like Release, but takes the grant away from its holder. The server's event log records that as
 // "released by force". The token still has to match.
 func (c *Client) ForceRelease(ctx context.Context, name, holder string, token int64, options ...ReleaseOption) (Removal, error) {
-	return c.release(ctx, []any{"SEM.RELEASE", name, holder, "FORCE"}, token, options)
+	return c.release(ctx, name, holder, token, releaseRequest{force: true}, options)
 }
 
-// release completes a SEM.RELEASE command and runs it.
-func (c *Client) release(ctx context.Context, args []any, token int64, options []ReleaseOption) (Removal, error) {
-	var r releaseRequest
+// release implements Release and ForceRelease.
+func (c *Client) release(
+	ctx context.Context, name, holder string, token int64, r releaseRequest, options []ReleaseOption,
+) (Removal, error) {
 	for _, option := range options {
 		if option != nil {
 			option(&r)
 		}
 	}
 
+	if token == AnyToken {
+		current, held, err := c.findHolder(ctx, name, holder)
+		switch {
+		case isDenied(err):
+			// The user may release, but not list.
+		case errors.Is(err, ErrNoSemaphore):
+			return NotFound, nil // as SEM.RELEASE would answer
+		case err != nil:
+			return NotFound, err
+		case !held:
+			return NotFound, nil
+		case current.Token > 0: // a holder that uses Redis directly has no token
+			token = current.Token
+		}
+	}
+
+	args := []any{"SEM.RELEASE", name, holder}
+	if r.force {
+		args = append(args, "FORCE")
+	}
 	args = appendToken(args, token)
 	args = appendInt(args, "COST", r.cost)
-	return c.remove(ctx, args)
-}
 
-// Cancel removes a waiter from the queue. Its Acquire returns ErrNoPermit.
-func (c *Client) Cancel(ctx context.Context, name, holder string) (Removal, error) {
-	return c.remove(ctx, []any{"SEM.CANCEL", name, holder})
+	if token == AnyToken {
+		return c.remove(ctx, atMostOnce, args)
+	}
+	return c.remove(ctx, idempotent, args)
 }
 
 // remove runs SEM.RELEASE or SEM.CANCEL.
-func (c *Client) remove(ctx context.Context, args []any) (Removal, error) {
-	result, err := c.failover.exec(ctx, ordinary, idempotent, args)
+func (c *Client) remove(ctx context.Context, effect effect, args []any) (Removal, error) {
+	result, err := c.failover.exec(ctx, ordinary, effect, args)
 	var removed bool
 	if err == nil {
 		err = decode(result.replies[0], &removed)
@@ -240,10 +264,23 @@ func (c *Client) remove(ctx context.Context, args []any) (Removal, error) {
 	}
 }
 
+// Cancel removes a waiter from the queue, and reports whether it was there. Its Acquire returns ErrNoPermit.
+//
+// Cancel is not repeated after a lost reply, because the first copy could still remove a later wait of the same holder.
+func (c *Client) Cancel(ctx context.Context, name, holder string) (bool, error) {
+	return query[bool](ctx, c, atMostOnce, "SEM.CANCEL", name, holder)
+}
+
 // Renew restarts the lease of any holder's grant. A lease of 0 keeps the previous duration, and
 // Forever disables expiry. Renew returns the new lease, or 0 if the grant is not held.
+//
+// Unless lease is 0, Renew is not repeated after a lost reply, because the first copy could still shorten a later lease.
 func (c *Client) Renew(ctx context.Context, name, holder string, token int64, lease time.Duration) (time.Duration, error) {
-	return query[time.Duration](ctx, c, idempotent, renewArgs(name, holder, token, lease)...)
+	effect := atMostOnce
+	if lease == 0 {
+		effect = idempotent
+	}
+	return query[time.Duration](ctx, c, effect, renewArgs(name, holder, token, lease)...)
 }
 
 func renewArgs(name, holder string, token int64, lease time.Duration) []any {

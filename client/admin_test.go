@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semaphore"
 )
 
 func TestAdminCommands(t *testing.T) {
@@ -63,4 +66,111 @@ func TestGroupsAndPause(t *testing.T) {
 	wantEqual(t, "Pause", fmt.Sprint(c.Pause(ctx, "s", 0)), "0s <nil>")
 	urgent(nil)
 	early(nil)
+}
+
+func TestReleaseByNameFindsTheHolder(t *testing.T) {
+	f := setup(t)
+	c, ctx := f.direct, t.Context()
+	_, err := c.Resize(ctx, "s", 2*pageSize, Settings{})
+	wantErr(t, err, nil)
+
+	// These fill the first page, and their label matches the first of the holders below.
+	for range pageSize {
+		acquire(t, c, Label("job"), Persist())
+	}
+
+	for _, holder := range []string{"job", `a[b]\c?`, "\xff*", strings.Repeat("*", semaphore.MaxName)} {
+		acquire(t, c, Holder(holder))
+		for _, want := range []Removal{Removed, NotFound} {
+			got, err := c.ForceRelease(ctx, "s", holder, AnyToken)
+			wantErr(t, err, nil)
+			wantEqual(t, "release of "+holder, got, want)
+		}
+	}
+	wantEqual(t, "in_use", f.info("in_use"), pageSize)
+
+	got, err := c.Release(ctx, "missing", "job", AnyToken)
+	wantErr(t, err, nil)
+	wantEqual(t, "release in a missing semaphore", got, NotFound)
+}
+
+// holderPage returns a reply to SEM.HOLDERS that lists the holder "h".
+func holderPage(token int64) string {
+	return fmt.Sprintf("*2\r\n+0\r\n*1\r\n*9\r\n+h\r\n:%d\r\n:0\r\n:1\r\n:0\r\n:0\r\n+\r\n+\r\n:1\r\n", token)
+}
+
+// The first copy of a repeated command can arrive after the caller's next change.
+func TestCommandIsRepeatedOnlyIfALateCopyIsHarmless(t *testing.T) {
+	t.Parallel()
+	const lookUp = "SEM.HOLDERS s CURSOR 0 MATCH h COUNT 500"
+	release := func(c *Client) error {
+		_, err := c.Release(t.Context(), "s", "h", AnyToken)
+		return err
+	}
+	cancel := func(c *Client) error {
+		_, err := c.Cancel(t.Context(), "s", "h")
+		return err
+	}
+	renew := func(lease time.Duration) func(*Client) error {
+		return func(c *Client) error {
+			_, err := c.Renew(t.Context(), "s", "h", 7, lease)
+			return err
+		}
+	}
+
+	for name, tt := range map[string]struct {
+		call     func(*Client) error
+		replies  []string
+		commands []string
+		want     error
+	}{
+		"release by name": {
+			call:     release,
+			replies:  []string{holderPage(7), testutil.HangUp, one},
+			commands: []string{lookUp, "SEM.RELEASE s h TOKEN 7", "SEM.RELEASE s h TOKEN 7"},
+		},
+		"release without permission to list": {
+			call:     release,
+			replies:  []string{denied, testutil.HangUp, one},
+			commands: []string{lookUp, "SEM.RELEASE s h"},
+			want:     ErrUncertain,
+		},
+		"release of a holder without a token": {
+			call:     release,
+			replies:  []string{holderPage(0), uncertain, one},
+			commands: []string{lookUp, "SEM.RELEASE s h"},
+			want:     ErrUncertain,
+		},
+		"cancel": {
+			call:     cancel,
+			replies:  []string{testutil.HangUp, one},
+			commands: []string{"SEM.CANCEL s h"},
+			want:     ErrUncertain,
+		},
+		"cancel that was not applied": {
+			call:     cancel,
+			replies:  []string{down, one},
+			commands: []string{"SEM.CANCEL s h", "SEM.CANCEL s h"},
+		},
+		"renewal": {
+			call:     renew(0),
+			replies:  []string{testutil.HangUp, minute},
+			commands: []string{"SEM.RENEW s h TOKEN 7", "SEM.RENEW s h TOKEN 7"},
+		},
+		"renewal with a length": {
+			call:     renew(time.Second),
+			replies:  []string{testutil.HangUp, minute},
+			commands: []string{"SEM.RENEW s h LEASE 1000 TOKEN 7"},
+			want:     ErrUncertain,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := scripted(t, tt.replies...)
+
+			err := tt.call(connect(t, s.Addr()))
+
+			wantErr(t, err, tt.want)
+			wantCommands(t, s, tt.commands...)
+		})
+	}
 }

@@ -22,6 +22,10 @@ const (
 )
 
 // effect says whether a command changes anything, and so whether the client may repeat it after a lost reply.
+//
+// The first copy can still arrive after the second has succeeded, for example when a frozen server resumes. By then, the
+// caller may have made a later change. So a command counts as idempotent only if it names what it applies to, such as a
+// token, or if its late copy is listed under "What is not guaranteed" in docs/concepts/guarantees.md.
 type effect int
 
 const (
@@ -38,8 +42,8 @@ type execResult struct {
 }
 
 // exec sends commands on the shared connection, so they must be ones that the server answers quickly. If one
-// fails temporarily, exec repeats all of them until the retry timeout. Their effect therefore must not be
-// atMostOnce.
+// fails temporarily, exec repeats all of them until the retry timeout. If their effect is atMostOnce, it does so only
+// while they have certainly not been applied.
 func (f *failover) exec(ctx context.Context, class class, effect effect, commands ...[]any) (execResult, error) {
 	var result execResult
 	if err := checkSize(commands); err != nil {
@@ -73,8 +77,9 @@ func (f *failover) exec(ctx context.Context, class class, effect effect, command
 		if effect != readOnly && (replyLost || mayBeApplied(err)) {
 			result.uncertain = true
 		}
+		unsafeToRepeat := result.uncertain && effect == atMostOnce
 		exhausted := retries.recordFailure(f.limit)
-		if exhausted {
+		if exhausted || unsafeToRepeat {
 			return result, finalError(unavailable(err), result.uncertain)
 		}
 

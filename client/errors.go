@@ -79,6 +79,7 @@ var (
 // Error replies that the client handles itself.
 var (
 	errBadArgument    = &Error{Code: "ERR"}
+	errNoPermission   = &Error{Code: "NOPERM"}
 	errQueueFull      = &Error{Code: "QUEUEFULL"}
 	errMaxClients     = &Error{Code: "MAXCLIENTS"}
 	errClusterDown    = &Error{Code: "CLUSTERDOWN"} // the command was not applied
@@ -103,6 +104,11 @@ func unavailable(cause error) error { return fmt.Errorf("%w: %w", ErrUnavailable
 // which can wrap an ERR from the handshake.
 func isBadArgument(err error) bool {
 	return errors.Is(err, errBadArgument) && !isConnectionError(err)
+}
+
+// isDenied is like isBadArgument, for a command that the user may not run.
+func isDenied(err error) bool {
+	return errors.Is(err, errNoPermission) && !isConnectionError(err)
 }
 
 // mayBeApplied reports whether a command that was sent and failed with err may have had an effect.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"strings"
 	"sync"
 	"time"
 )
@@ -110,6 +111,26 @@ func (c *Client) Holders(ctx context.Context, name string) iter.Seq2[HolderInfo,
 	return paginate(func(cursor string) (string, []HolderInfo, error) {
 		return fetchPage[HolderInfo](ctx, c, "SEM.HOLDERS", name, "CURSOR", cursor)
 	})
+}
+
+// findHolder returns the grant of one holder, and reports whether there is one.
+func (c *Client) findHolder(ctx context.Context, name, holder string) (HolderInfo, bool, error) {
+	// MATCH only saves traffic, so it may match too much. A special character becomes "?", because escaping it could make
+	// the pattern longer than the server accepts.
+	pattern := strings.NewReplacer("*", "?", "[", "?", `\`, "?").Replace(holder)
+	candidates := paginate(func(cursor string) (string, []HolderInfo, error) {
+		return fetchPage[HolderInfo](ctx, c, "SEM.HOLDERS", name, "CURSOR", cursor, "MATCH", pattern)
+	})
+
+	for candidate, err := range candidates {
+		if err != nil {
+			return HolderInfo{}, false, err
+		}
+		if candidate.Holder == holder {
+			return candidate, true, nil
+		}
+	}
+	return HolderInfo{}, false, nil
 }
 
 // Waiters iterates over the waiters of a semaphore. Those of one group are in queue order.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -133,6 +134,7 @@ const (
 	zero      = ":0\r\n"
 	one       = ":1\r\n"
 	minute    = ":60000\r\n"
+	denied    = "-NOPERM not allowed\r\n"
 	down      = "-CLUSTERDOWN no leader\r\n"
 	uncertain = "-UNCERTAIN outcome unknown\r\n"
 )
@@ -140,4 +142,11 @@ const (
 // scripted starts a server that sends the given replies in order, and then repeats the last one.
 func scripted(t *testing.T, replies ...string) *testutil.Server {
 	return testutil.Serve(t, testutil.Replies(replies...))
+}
+
+func wantCommands(t *testing.T, s *testutil.Server, want ...string) {
+	t.Helper()
+	if got := s.Commands(); !slices.Equal(got, want) {
+		t.Errorf("commands = %q, want %q", got, want)
+	}
 }

@@ -308,7 +308,10 @@ func (s *permitState) releaseAsync() {
 // releaseAt finishes Permit.ReleaseAt.
 func (s *permitState) releaseAt(ctx context.Context, t time.Time) error {
 	renew := func(length time.Duration) (time.Duration, error) {
-		return s.client.Renew(ctx, s.request.name, s.request.holder, s.grant.token, length)
+		// Unlike Client.Renew, this is repeated although it names a length. It is the permit's last command, so a late
+		// copy only delays the end.
+		args := renewArgs(s.request.name, s.request.holder, s.grant.token, length)
+		return query[time.Duration](ctx, s.client, idempotent, args...)
 	}
 
 	for {

@@ -33,19 +33,14 @@ Exits with status 1 if the holder is not in the queue.`,
 }
 
 func (opts *cancelOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	result, err := c.Cancel(ctx, opts.name, opts.holder)
+	canceled, err := c.Cancel(ctx, opts.name, opts.holder)
 	if err != nil {
 		return err
 	}
 
-	o := object{{"semaphore", opts.name}, {"holder", opts.holder}}
-	switch result {
-	case client.NotFound:
-		o = o.with(wire.Cancellation{Canceled: new(false)})
+	o := object{{"semaphore", opts.name}, {"holder", opts.holder}}.with(wire.Cancellation{Canceled: canceled})
+	if !canceled {
 		return out.printNegative(exitRejected, o, termtext.Quote(opts.holder)+" is not in the queue")
-	case client.MaybeRemoved:
-		return out.print(o.with(wire.Cancellation{Canceled: nil}), "no longer in the queue")
-	default:
-		return out.print(o.with(wire.Cancellation{Canceled: new(true)}), "removed from the queue")
 	}
+	return out.print(o, "removed from the queue")
 }

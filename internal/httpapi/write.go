@@ -96,7 +96,7 @@ func cancelWait(r *request) response {
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
 	}
-	return okResponse(wire.Cancellation{Canceled: new(isTrue(reply))})
+	return okResponse(wire.Cancellation{Canceled: isTrue(reply)})
 }
 
 // settingFields returns the fields that create and resize share.

@@ -55,8 +55,7 @@ type Release struct {
 
 // Cancellation is the result of canceling a wait.
 type Cancellation struct {
-	// Canceled can be nil, like [Release.Released].
-	Canceled *bool `json:"canceled"`
+	Canceled bool `json:"canceled"`
 }
 
 // Deletion is the result of deleting a semaphore.

@@ -193,8 +193,8 @@ func (m *model) askToRemove(i int) {
 	if isWaiter {
 		m.message = "Remove " + termtext.Quote(holder) + " from the queue? [y/N]"
 		m.confirm = func() tea.Msg {
-			result, err := m.client.Cancel(ctx, name, holder)
-			return describeRemoval(holder, result, err)
+			canceled, err := m.client.Cancel(ctx, name, holder)
+			return describeRemoval(holder, canceled, err)
 		}
 		return
 	}
@@ -206,15 +206,15 @@ func (m *model) askToRemove(i int) {
 	m.message = "Release " + termtext.Quote(holder) + "? It may still be running. [y/N]"
 	m.confirm = func() tea.Msg {
 		result, err := m.client.ForceRelease(ctx, name, holder, token)
-		return describeRemoval(holder, result, err)
+		return describeRemoval(holder, result != client.NotFound, err)
 	}
 }
 
-func describeRemoval(holder string, result client.Removal, err error) resultMsg {
+func describeRemoval(holder string, removed bool, err error) resultMsg {
 	switch {
 	case err != nil:
 		return resultMsg(termtext.Quote(err.Error()))
-	case result == client.NotFound:
+	case !removed:
 		return "Nothing removed: the entry was out of date."
 	default:
 		return resultMsg("Removed " + termtext.Quote(holder) + ".")
