@@ -42,6 +42,7 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 	if sem.rec.implicit {
 		before := sem.setup()
 		s.confirm(sem, req.Settings.Idle)
+		s.revise(sem)
 		s.schedule(sem)
 		s.reportSetup(semaphore.Change{Kind: semaphore.ChangeResized, Key: req.Key, User: req.User, Before: before, After: sem.setup()})
 	}
@@ -81,14 +82,37 @@ func (s *State) confirm(sem *semState, idle semaphore.OptionalDuration) {
 	s.setSettings(sem, settings.With(semaphore.Settings{Idle: idle}))
 }
 
+// nextRevision draws a revision. Like a token, it follows the wall clock, so it does not repeat even in a cluster that
+// has lost its data. It has a counter of its own, which MINTOKEN cannot put ahead of the clock.
+func (s *State) nextRevision() int64 {
+	s.lastRevision = max(s.lastRevision+1, s.wall)
+	return s.lastRevision
+}
+
+// revise records that a change of sem was accepted. A copy of that change, or of an earlier one, can then no longer
+// pass findToChange.
+func (s *State) revise(sem *semState) { s.mutable(sem).revision = s.nextRevision() }
+
+// findToChange returns the semaphore for a request that expects a revision. 0 matches any.
+func (s *State) findToChange(key string, revision int64) (*semState, *semaphore.Error) {
+	sem := s.expireAndGet(key)
+	if sem == nil {
+		return nil, semaphore.ErrNoSemaphore
+	}
+	if revision != 0 && revision != sem.rec.revision {
+		return nil, semaphore.ErrRevision
+	}
+	return sem, nil
+}
+
 // resize changes the capacity and the given settings. Holders keep their permits.
 func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	if err := checkCapacity(req.Capacity); err != nil {
 		return reject(err)
 	}
-	sem := s.expireAndGet(req.Key)
-	if sem == nil {
-		return reject(semaphore.ErrNoSemaphore)
+	sem, err := s.findToChange(req.Key, req.IfRevision)
+	if err != nil {
+		return reject(err)
 	}
 	settings := sem.rec.settings.Value().With(req.Settings)
 	if err := checkSettings(settings); err != nil {
@@ -106,6 +130,7 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	rec := s.mutable(sem)
 	rec.capacity = req.Capacity
 	s.setSettings(sem, settings)
+	s.revise(sem)
 	if rec.implicit {
 		s.confirm(sem, req.Settings.Idle)
 	}

@@ -79,10 +79,34 @@ func (g *generator) step(s *State) *step {
 		}
 		e.changes = append(e.changes, sessionChange{!g.chance(8), node, process, testGrace})
 		if !g.chance(30) {
-			e.drawn = append(e.drawn, g.batch(process, nextNumber(s, process)))
+			b := g.batch(process, nextNumber(s, process))
+			for i, q := range b.requests {
+				b.requests[i] = g.withRevision(s, q)
+			}
+			e.drawn = append(e.drawn, b)
 		}
 	}
 	return e
+}
+
+// withRevision lets some changes expect the revision that their semaphore has before the step.
+func (g *generator) withRevision(s *State, request semaphore.Request) semaphore.Request {
+	sem := s.byName.get(request.Semaphore())
+	if sem == nil {
+		return request
+	}
+	switch q := request.(type) {
+	case semaphore.Resize:
+		q.IfRevision = pick(g, 0, sem.rec.revision)
+		return q
+	case semaphore.SetGroup:
+		q.IfRevision = pick(g, 0, sem.rec.revision)
+		return q
+	case semaphore.Pause:
+		q.IfRevision = pick(g, 0, sem.rec.revision)
+		return q
+	}
+	return request
 }
 
 func (g *generator) batch(process, first uint64) drawnBatch {

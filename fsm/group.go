@@ -104,9 +104,9 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 	if err := req.CheckRanges(); err != nil {
 		return reject(err)
 	}
-	sem := s.expireAndGet(req.Key)
-	if sem == nil {
-		return reject(semaphore.ErrNoSemaphore)
+	sem, err := s.findToChange(req.Key, req.IfRevision)
+	if err != nil {
+		return reject(err)
 	}
 
 	growth := growthForScheduler(sem)
@@ -124,6 +124,7 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 	}
 
 	s.overrideGroup(sem, req)
+	s.revise(sem)
 
 	s.reportSetup(semaphore.Change{
 		Kind:     semaphore.ChangeGroup,

@@ -63,6 +63,7 @@ func (s *State) info(sem *semState) *semaphore.Info {
 		Holders:     int64(sem.grants.len()),
 		LastToken:   rec.lastToken,
 		MinToken:    s.lastToken,
+		Revision:    rec.revision,
 		Settings:    rec.settings.Value(),
 		Counters:    rec.counters.public(),
 	}

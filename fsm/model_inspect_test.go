@@ -74,7 +74,7 @@ func (m *model) listWaiters(s *modelSem, q semaphore.Waiters) *semaphore.WaiterP
 func (m *model) info(s *modelSem) *semaphore.Info {
 	info := &semaphore.Info{
 		Name: s.name, Usage: s.usage(), Holders: int64(len(s.grants)), Waiters: int64(len(s.queue)),
-		LastToken: s.lastToken, MinToken: m.lastToken, Settings: s.set, Counters: s.counters, FencingRows: s.capacity,
+		LastToken: s.lastToken, MinToken: m.lastToken, Revision: s.revision, Settings: s.set, Counters: s.counters, FencingRows: s.capacity,
 	}
 	info.Excess = max(0, info.InUse-info.Capacity)
 	info.Quarantined = int64(len(s.taken())) - info.InUse

@@ -78,9 +78,9 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		}
 		return number(0)
 	case semaphore.Pause:
-		return m.pause(s, q)
+		return m.guarded(s, q.IfRevision, q.Duration == 0 || m.now+us(q.Duration) > s.pauseOf(q), func() semaphore.Reply { return m.pause(s, q) })
 	case semaphore.SetGroup:
-		return m.setGroup(s, q)
+		return m.guarded(s, q.IfRevision, true, func() semaphore.Reply { return m.setGroup(s, q) })
 	case semaphore.Cancel:
 		return m.cancelHolder(s, q)
 	case CancelWait:
@@ -100,11 +100,44 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 	case semaphore.Reconcile:
 		return number(0)
 	case semaphore.Resize:
-		return m.resize(s, q)
+		return m.guarded(s, q.IfRevision, true, func() semaphore.Reply { return m.resize(s, q) })
 	case semaphore.Delete:
 		return m.delete(s, q)
 	}
 	return m.list(s, q)
+}
+
+// guarded makes a change unless the semaphore has another revision than the expected one.
+func (m *model) guarded(s *modelSem, expected int64, raises bool, change func() semaphore.Reply) semaphore.Reply {
+	if expected != 0 && expected != s.revision {
+		return code(semaphore.CodeConflict)
+	}
+	reply := change()
+	if reply.Err == nil && raises {
+		m.revise(s)
+	}
+	return reply
+}
+
+func (m *model) revise(s *modelSem) {
+	m.lastRevision++
+	if m.wall <= 1<<52 && m.wall > m.lastRevision {
+		m.lastRevision = m.wall
+	}
+	s.revision = m.lastRevision
+}
+
+// pauseOf returns the end of the pause that q is about, or 0.
+func (s *modelSem) pauseOf(q semaphore.Pause) int64 {
+	if !q.HasGroup {
+		return s.throttle.pausedUntil
+	}
+	for _, g := range s.groups {
+		if g.name == q.Group {
+			return g.throttle.pausedUntil
+		}
+	}
+	return 0
 }
 
 func otherOwner(requested, stored string) bool { return requested != "" && requested != stored }
@@ -369,6 +402,7 @@ func (m *model) add(key string, capacity int64, set semaphore.Settings) *modelSe
 	s := &modelSem{id: m.lastID, name: key, capacity: capacity, set: merge(semaphore.Settings{}, set), unusedSince: m.now}
 	s.scheduled = needsScheduler(s.set)
 	m.configureThrottle(s)
+	m.revise(s)
 	m.sems = append(m.sems, s)
 	return s
 }
@@ -419,6 +453,7 @@ func (m *model) create(s *modelSem, q semaphore.Create) semaphore.Reply {
 	m.lastToken = max(m.lastToken, q.MinToken)
 	if s.implicit {
 		s.implicit, s.provisional, s.set.Idle, s.unusedSince = false, false, q.Settings.Idle, m.now
+		m.revise(s)
 	}
 	return semaphore.Reply{}
 }

@@ -16,6 +16,7 @@ type model struct {
 	member               map[string]bool                 // false for a removed node
 	now, lastToken, wall int64
 	lastID               int
+	lastRevision         int64
 	sems                 []*modelSem // in the order of creation
 	limits               semaphore.Limits
 	events               []Event
@@ -41,6 +42,7 @@ type modelSem struct {
 	provisional bool
 	unusedSince int64
 	lastToken   int64
+	revision    int64
 	enqueued    uint64
 	grants      []*modelGrant // by token
 	queue       []*modelWaiter

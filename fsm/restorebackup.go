@@ -149,6 +149,9 @@ func (s *State) continueRestore(chunk *backupfile.Chunk) *semaphore.Error {
 		if items.err != nil {
 			return invalidBackup(items.err)
 		}
+		if item.semaphore != nil {
+			item.semaphore.revision = s.nextRevision() // a change that expects the one in the backup may still be on its way
+		}
 		if err := restored.restoreItem(&item); err != nil {
 			return invalidBackup(err)
 		}

@@ -165,6 +165,19 @@ func TestHeldPermitsPreventARestoreUnlessItIsForced(t *testing.T) {
 	wantNumber(t, n.at(0, semaphore.Renew{Key: "k", Holder: "h"}), 0)
 }
 
+func TestRestoreDoesNotBringBackARevision(t *testing.T) {
+	n := withKey(t, "k")
+	file := backupOf(t, n.s)
+	late := semaphore.Resize{Key: "k", Capacity: 100, IfRevision: n.info(0, "k").Revision}
+	n.one(n.at(0, late))
+
+	wantNumber(t, n.at(0, n.begin(0, requestsOf(t, file, "id", false))), 1)
+
+	if got := n.at(0, late)[0]; !errors.Is(got.Err, semaphore.ErrRevision) {
+		t.Errorf("got %s, want the late copy rejected", show(got))
+	}
+}
+
 func TestRestoreKeepsSessionsNodesAndCounters(t *testing.T) {
 	n := withKey(t, "k")
 	n.s.SetNodes([]string{"n1", "removed"})

@@ -178,6 +178,8 @@ type storedState struct {
 	now Time `msg:"1"`
 	// lastToken is the highest token or MINTOKEN of any semaphore.
 	lastToken int64 `msg:"2"`
+	// lastRevision is the highest revision of any semaphore. See State.nextRevision.
+	lastRevision int64 `msg:"20"`
 	// lastID is the ID of the semaphore that was created last.
 	lastID uint64 `msg:"3"`
 	stats  Stats  `msg:"4"`
@@ -290,6 +292,8 @@ type storedSemaphore struct {
 	// that of a template. See semaphore.Acquire.Capacity for the effect.
 	// Invariant: a provisional semaphore is implicit.
 	provisional bool `msg:"9"`
+	// revision is semaphore.Info.Revision.
+	revision int64 `msg:"15"`
 
 	// The remaining fields describe the backlog; see backlog.go.
 

@@ -1509,8 +1509,8 @@ func (z *StoreTemplates) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendArrayHeader(o, uint32(len(z.Templates[za0001].Groups)))
 				for za0002 := range z.Templates[za0001].Groups {
 					// check for omitted fields
-					zb0014Len := uint32(8)
-					var zb0014Mask uint8 /* 8 bits */
+					zb0014Len := uint32(9)
+					var zb0014Mask uint16 /* 9 bits */
 					_ = zb0014Mask
 					if z.Templates[za0001].Groups[za0002].Key == "" {
 						zb0014Len--
@@ -1543,6 +1543,10 @@ func (z *StoreTemplates) MarshalMsg(b []byte) (o []byte, err error) {
 					if z.Templates[za0001].Groups[za0002].User == "" {
 						zb0014Len--
 						zb0014Mask |= 0x80
+					}
+					if z.Templates[za0001].Groups[za0002].IfRevision == 0 {
+						zb0014Len--
+						zb0014Mask |= 0x100
 					}
 					// variable map header, size zb0014Len
 					o = append(o, 0x80|uint8(zb0014Len))
@@ -1732,6 +1736,11 @@ func (z *StoreTemplates) MarshalMsg(b []byte) (o []byte, err error) {
 							// string "User"
 							o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
 							o = msgp.AppendString(o, z.Templates[za0001].Groups[za0002].User)
+						}
+						if (zb0014Mask & 0x100) == 0 { // if not omitted
+							// string "IfRevision"
+							o = append(o, 0xaa, 0x49, 0x66, 0x52, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
+							o = msgp.AppendInt64(o, z.Templates[za0001].Groups[za0002].IfRevision)
 						}
 					}
 				}
@@ -2410,6 +2419,12 @@ func (z *StoreTemplates) UnmarshalMsg(bts []byte) (o []byte, err error) {
 										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "User")
 										return
 									}
+								case "IfRevision":
+									z.Templates[za0001].Groups[za0002].IfRevision, bts, err = msgp.ReadInt64Bytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Templates", za0001, "Groups", za0002, "IfRevision")
+										return
+									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
@@ -2446,7 +2461,7 @@ func (z *StoreTemplates) Msgsize() (s int) {
 	for za0001 := range z.Templates {
 		s += 1 + 3 + msgp.Uint64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + msgp.ArrayHeaderSize
 		for za0002 := range z.Templates[za0001].Groups {
-			s += 1 + 4 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].User)
+			s += 1 + 4 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.Templates[za0001].Groups[za0002].User) + 11 + msgp.Int64Size
 		}
 	}
 	return
@@ -4385,8 +4400,8 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0004Len := uint32(21)
-				var zb0004Mask uint32 /* 21 bits */
+				zb0004Len := uint32(22)
+				var zb0004Mask uint32 /* 22 bits */
 				_ = zb0004Mask
 				if z.info.Name == "" {
 					zb0004Len--
@@ -4464,13 +4479,17 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					zb0004Len--
 					zb0004Mask |= 0x40000
 				}
-				if z.info.Settings == (semaphore.Settings{}) {
+				if z.info.Revision == 0 {
 					zb0004Len--
 					zb0004Mask |= 0x80000
 				}
-				if z.info.Counters == (semaphore.Counters{}) {
+				if z.info.Settings == (semaphore.Settings{}) {
 					zb0004Len--
 					zb0004Mask |= 0x100000
+				}
+				if z.info.Counters == (semaphore.Counters{}) {
+					zb0004Len--
+					zb0004Mask |= 0x200000
 				}
 				// variable map header, size zb0004Len
 				o = msgp.AppendMapHeader(o, zb0004Len)
@@ -4636,6 +4655,11 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						o = msgp.AppendInt64(o, z.info.MinToken)
 					}
 					if (zb0004Mask & 0x80000) == 0 { // if not omitted
+						// string "Revision"
+						o = append(o, 0xa8, 0x52, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
+						o = msgp.AppendInt64(o, z.info.Revision)
+					}
+					if (zb0004Mask & 0x100000) == 0 { // if not omitted
 						// string "Settings"
 						o = append(o, 0xa8, 0x53, 0x65, 0x74, 0x74, 0x69, 0x6e, 0x67, 0x73)
 						// check for omitted fields
@@ -5009,7 +5033,7 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							}
 						}
 					}
-					if (zb0004Mask & 0x100000) == 0 { // if not omitted
+					if (zb0004Mask & 0x200000) == 0 { // if not omitted
 						// string "Counters"
 						o = append(o, 0xa8, 0x43, 0x6f, 0x75, 0x6e, 0x74, 0x65, 0x72, 0x73)
 						// check for omitted fields
@@ -6000,6 +6024,12 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						z.info.MinToken, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "info", "MinToken")
+							return
+						}
+					case "Revision":
+						z.info.Revision, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "info", "Revision")
 							return
 						}
 					case "Settings":
@@ -7102,7 +7132,7 @@ func (z *replyMessage) Msgsize() (s int) {
 	if z.info == nil {
 		s += msgp.NilSize
 	} else {
-		s += 3 + 5 + msgp.StringPrefixSize + len(z.info.Name) + 6 + 1 + 9 + msgp.Int64Size + 6 + msgp.Int64Size + 10 + msgp.Int64Size + 7 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 16 + msgp.Int64Size + 11 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 10 + msgp.DurationSize + 7 + msgp.DurationSize + 11 + msgp.Uint8Size + 16 + msgp.Int64Size + 7 + msgp.Int64Size + 10 + msgp.Int64Size + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 9 + 1 + 16 + msgp.Int64Size + 13 + msgp.Int64Size + 8 + msgp.Int64Size + 13 + msgp.Int64Size + 10 + msgp.DurationSize + 9 + msgp.Int64Size + 9 + msgp.Int64Size + 12 + msgp.Int64Size + 11 + msgp.Int64Size + 10 + msgp.DurationSize + 10 + msgp.Int64Size
+		s += 3 + 5 + msgp.StringPrefixSize + len(z.info.Name) + 6 + 1 + 9 + msgp.Int64Size + 6 + msgp.Int64Size + 10 + msgp.Int64Size + 7 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 16 + msgp.Int64Size + 11 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 10 + msgp.DurationSize + 7 + msgp.DurationSize + 11 + msgp.Uint8Size + 16 + msgp.Int64Size + 7 + msgp.Int64Size + 10 + msgp.Int64Size + 9 + msgp.Int64Size + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 9 + 1 + 16 + msgp.Int64Size + 13 + msgp.Int64Size + 8 + msgp.Int64Size + 13 + msgp.Int64Size + 10 + msgp.DurationSize + 9 + msgp.Int64Size + 9 + msgp.Int64Size + 12 + msgp.Int64Size + 11 + msgp.Int64Size + 10 + msgp.DurationSize + 10 + msgp.Int64Size
 	}
 	s += 2
 	if z.holders == nil {
@@ -7683,8 +7713,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0013Len := uint32(4)
-				var zb0013Mask uint8 /* 4 bits */
+				zb0013Len := uint32(5)
+				var zb0013Mask uint8 /* 5 bits */
 				_ = zb0013Mask
 				if z.Resize.Key == "" {
 					zb0013Len--
@@ -7701,6 +7731,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				if z.Resize.User == "" {
 					zb0013Len--
 					zb0013Mask |= 0x8
+				}
+				if z.Resize.IfRevision == 0 {
+					zb0013Len--
+					zb0013Mask |= 0x10
 				}
 				// variable map header, size zb0013Len
 				o = append(o, 0x80|uint8(zb0013Len))
@@ -8096,6 +8130,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
 						o = msgp.AppendString(o, z.Resize.User)
 					}
+					if (zb0013Mask & 0x10) == 0 { // if not omitted
+						// string "IfRevision"
+						o = append(o, 0xaa, 0x49, 0x66, 0x52, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
+						o = msgp.AppendInt64(o, z.Resize.IfRevision)
+					}
 				}
 			}
 		}
@@ -8196,8 +8235,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0026Len := uint32(8)
-				var zb0026Mask uint8 /* 8 bits */
+				zb0026Len := uint32(9)
+				var zb0026Mask uint16 /* 9 bits */
 				_ = zb0026Mask
 				if z.SetGroup.Key == "" {
 					zb0026Len--
@@ -8230,6 +8269,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				if z.SetGroup.User == "" {
 					zb0026Len--
 					zb0026Mask |= 0x80
+				}
+				if z.SetGroup.IfRevision == 0 {
+					zb0026Len--
+					zb0026Mask |= 0x100
 				}
 				// variable map header, size zb0026Len
 				o = append(o, 0x80|uint8(zb0026Len))
@@ -8420,6 +8463,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
 						o = msgp.AppendString(o, z.SetGroup.User)
 					}
+					if (zb0026Mask & 0x100) == 0 { // if not omitted
+						// string "IfRevision"
+						o = append(o, 0xaa, 0x49, 0x66, 0x52, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
+						o = msgp.AppendInt64(o, z.SetGroup.IfRevision)
+					}
 				}
 			}
 		}
@@ -8430,8 +8478,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0031Len := uint32(5)
-				var zb0031Mask uint8 /* 5 bits */
+				zb0031Len := uint32(6)
+				var zb0031Mask uint8 /* 6 bits */
 				_ = zb0031Mask
 				if z.Pause.Key == "" {
 					zb0031Len--
@@ -8452,6 +8500,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				if z.Pause.User == "" {
 					zb0031Len--
 					zb0031Mask |= 0x10
+				}
+				if z.Pause.IfRevision == 0 {
+					zb0031Len--
+					zb0031Mask |= 0x20
 				}
 				// variable map header, size zb0031Len
 				o = append(o, 0x80|uint8(zb0031Len))
@@ -8482,6 +8534,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						// string "User"
 						o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
 						o = msgp.AppendString(o, z.Pause.User)
+					}
+					if (zb0031Mask & 0x20) == 0 { // if not omitted
+						// string "IfRevision"
+						o = append(o, 0xaa, 0x49, 0x66, 0x52, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
+						o = msgp.AppendInt64(o, z.Pause.IfRevision)
 					}
 				}
 			}
@@ -9554,8 +9611,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							o = msgp.AppendArrayHeader(o, uint32(len(z.StoreTemplates.Templates[za0001].Groups)))
 							for za0002 := range z.StoreTemplates.Templates[za0001].Groups {
 								// check for omitted fields
-								zb0057Len := uint32(8)
-								var zb0057Mask uint8 /* 8 bits */
+								zb0057Len := uint32(9)
+								var zb0057Mask uint16 /* 9 bits */
 								_ = zb0057Mask
 								if z.StoreTemplates.Templates[za0001].Groups[za0002].Key == "" {
 									zb0057Len--
@@ -9588,6 +9645,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								if z.StoreTemplates.Templates[za0001].Groups[za0002].User == "" {
 									zb0057Len--
 									zb0057Mask |= 0x80
+								}
+								if z.StoreTemplates.Templates[za0001].Groups[za0002].IfRevision == 0 {
+									zb0057Len--
+									zb0057Mask |= 0x100
 								}
 								// variable map header, size zb0057Len
 								o = append(o, 0x80|uint8(zb0057Len))
@@ -9777,6 +9838,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 										// string "User"
 										o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
 										o = msgp.AppendString(o, z.StoreTemplates.Templates[za0001].Groups[za0002].User)
+									}
+									if (zb0057Mask & 0x100) == 0 { // if not omitted
+										// string "IfRevision"
+										o = append(o, 0xaa, 0x49, 0x66, 0x52, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
+										o = msgp.AppendInt64(o, z.StoreTemplates.Templates[za0001].Groups[za0002].IfRevision)
 									}
 								}
 							}
@@ -10638,6 +10704,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							err = msgp.WrapError(err, "Resize", "User")
 							return
 						}
+					case "IfRevision":
+						z.Resize.IfRevision, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Resize", "IfRevision")
+							return
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -10964,6 +11036,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							err = msgp.WrapError(err, "SetGroup", "User")
 							return
 						}
+					case "IfRevision":
+						z.SetGroup.IfRevision, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "SetGroup", "IfRevision")
+							return
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -11026,6 +11104,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						z.Pause.User, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Pause", "User")
+							return
+						}
+					case "IfRevision":
+						z.Pause.IfRevision, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Pause", "IfRevision")
 							return
 						}
 					default:
@@ -12405,6 +12489,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "User")
 													return
 												}
+											case "IfRevision":
+												z.StoreTemplates.Templates[za0001].Groups[za0002].IfRevision, bts, err = msgp.ReadInt64Bytes(bts)
+												if err != nil {
+													err = msgp.WrapError(err, "StoreTemplates", "Templates", za0001, "Groups", za0002, "IfRevision")
+													return
+												}
 											default:
 												bts, err = msgp.Skip(bts)
 												if err != nil {
@@ -12456,7 +12546,7 @@ func (z *requestMessage) Msgsize() (s int) {
 	if z.Resize == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Resize.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.Resize.User)
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Resize.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.Resize.User) + 11 + msgp.Int64Size
 	}
 	s += 2
 	if z.Delete == nil {
@@ -12474,13 +12564,13 @@ func (z *requestMessage) Msgsize() (s int) {
 	if z.SetGroup == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.SetGroup.Key) + 6 + msgp.StringPrefixSize + len(z.SetGroup.Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.SetGroup.User)
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.SetGroup.Key) + 6 + msgp.StringPrefixSize + len(z.SetGroup.Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.SetGroup.User) + 11 + msgp.Int64Size
 	}
 	s += 2
 	if z.Pause == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Pause.Key) + 9 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.Pause.Group) + 9 + msgp.BoolSize + 5 + msgp.StringPrefixSize + len(z.Pause.User)
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Pause.Key) + 9 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.Pause.Group) + 9 + msgp.BoolSize + 5 + msgp.StringPrefixSize + len(z.Pause.User) + 11 + msgp.Int64Size
 	}
 	s += 2
 	if z.Cancel == nil {
@@ -12568,7 +12658,7 @@ func (z *requestMessage) Msgsize() (s int) {
 		for za0001 := range z.StoreTemplates.Templates {
 			s += 1 + 3 + msgp.Uint64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + msgp.ArrayHeaderSize
 			for za0002 := range z.StoreTemplates.Templates[za0001].Groups {
-				s += 1 + 4 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].User)
+				s += 1 + 4 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.StoreTemplates.Templates[za0001].Groups[za0002].User) + 11 + msgp.Int64Size
 			}
 		}
 	}
@@ -12764,8 +12854,8 @@ func (z *schedulerMessage) Msgsize() (s int) {
 func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if z.id == 0 {
 		zb0001Len--
@@ -12799,49 +12889,53 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.unserved == false {
+	if z.revision == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.reviewing == false {
+	if z.unserved == false {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.reviewed == 0 {
+	if z.reviewing == false {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.reviewAgain == false {
+	if z.reviewed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.postponed == 0 {
+	if z.reviewAgain == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.settings == (semaphore.Settings{}) {
+	if z.postponed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.scheduler == nil {
+	if z.settings == (semaphore.Settings{}) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.quarantined == 0 {
+	if z.scheduler == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.grants == 0 {
+	if z.quarantined == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.waiters == 0 {
+	if z.grants == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.groups == 0 {
+	if z.waiters == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
+	}
+	if z.groups == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -12896,31 +12990,36 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.provisional)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "15"
+			o = append(o, 0xa2, 0x31, 0x35)
+			o = msgp.AppendInt64(o, z.revision)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "10"
 			o = append(o, 0xa2, 0x31, 0x30)
 			o = msgp.AppendBool(o, z.unserved)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "11"
 			o = append(o, 0xa2, 0x31, 0x31)
 			o = msgp.AppendBool(o, z.reviewing)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "12"
 			o = append(o, 0xa2, 0x31, 0x32)
 			o = msgp.AppendUint64(o, z.reviewed)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "14"
 			o = append(o, 0xa2, 0x31, 0x34)
 			o = msgp.AppendBool(o, z.reviewAgain)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "13"
 			o = append(o, 0xa2, 0x31, 0x33)
 			o = msgp.AppendInt64(o, int64(z.postponed))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			// check for omitted fields
@@ -13294,7 +13393,7 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			if z.scheduler == nil {
@@ -13307,22 +13406,22 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "q"
 			o = append(o, 0xa1, 0x71)
 			o = msgp.AppendInt(o, z.quarantined)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendInt(o, z.grants)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "w"
 			o = append(o, 0xa1, 0x77)
 			o = msgp.AppendInt(o, z.waiters)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendInt(o, z.groups)
@@ -13405,6 +13504,12 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.provisional, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "provisional")
+				return
+			}
+		case "15":
+			z.revision, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "revision")
 				return
 			}
 		case "10":
@@ -13858,7 +13963,7 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *semaphoreHeader) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + msgp.Int64Size + 2 + z.counters.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 2 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 2
+	s = 3 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + msgp.Int64Size + 2 + z.counters.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 2 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 2
 	if z.scheduler == nil {
 		s += msgp.NilSize
 	} else {
@@ -14357,8 +14462,8 @@ func (z *session) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendArrayHeader(o, uint32(len(z.templates[za0001].Groups)))
 				for za0002 := range z.templates[za0001].Groups {
 					// check for omitted fields
-					zb0014Len := uint32(8)
-					var zb0014Mask uint8 /* 8 bits */
+					zb0014Len := uint32(9)
+					var zb0014Mask uint16 /* 9 bits */
 					_ = zb0014Mask
 					if z.templates[za0001].Groups[za0002].Key == "" {
 						zb0014Len--
@@ -14391,6 +14496,10 @@ func (z *session) MarshalMsg(b []byte) (o []byte, err error) {
 					if z.templates[za0001].Groups[za0002].User == "" {
 						zb0014Len--
 						zb0014Mask |= 0x80
+					}
+					if z.templates[za0001].Groups[za0002].IfRevision == 0 {
+						zb0014Len--
+						zb0014Mask |= 0x100
 					}
 					// variable map header, size zb0014Len
 					o = append(o, 0x80|uint8(zb0014Len))
@@ -14580,6 +14689,11 @@ func (z *session) MarshalMsg(b []byte) (o []byte, err error) {
 							// string "User"
 							o = append(o, 0xa4, 0x55, 0x73, 0x65, 0x72)
 							o = msgp.AppendString(o, z.templates[za0001].Groups[za0002].User)
+						}
+						if (zb0014Mask & 0x100) == 0 { // if not omitted
+							// string "IfRevision"
+							o = append(o, 0xaa, 0x49, 0x66, 0x52, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
+							o = msgp.AppendInt64(o, z.templates[za0001].Groups[za0002].IfRevision)
 						}
 					}
 				}
@@ -15276,6 +15390,12 @@ func (z *session) UnmarshalMsg(bts []byte) (o []byte, err error) {
 										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "User")
 										return
 									}
+								case "IfRevision":
+									z.templates[za0001].Groups[za0002].IfRevision, bts, err = msgp.ReadInt64Bytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "templates", za0001, "Groups", za0002, "IfRevision")
+										return
+									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
@@ -15312,7 +15432,7 @@ func (z *session) Msgsize() (s int) {
 	for za0001 := range z.templates {
 		s += 1 + 3 + msgp.Uint64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + msgp.ArrayHeaderSize
 		for za0002 := range z.templates[za0001].Groups {
-			s += 1 + 4 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].User)
+			s += 1 + 4 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Key) + 6 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.templates[za0001].Groups[za0002].User) + 11 + msgp.Int64Size
 		}
 	}
 	return
@@ -15434,8 +15554,8 @@ func (z *sessionChange) Msgsize() (s int) {
 func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.now == 0 {
 		zb0001Len--
@@ -15445,33 +15565,37 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.lastID == 0 {
+	if z.lastRevision == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.lastLoss == 0 {
+	if z.lastID == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x80
+		zb0001Mask |= 0x8
 	}
-	if z.clockOffset == 0 {
+	if z.lastLoss == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.lastRestore == "" {
+	if z.clockOffset == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.semaphores == 0 {
+	if z.lastRestore == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.absentees == 0 {
+	if z.semaphores == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.restore == nil {
+	if z.absentees == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
+	}
+	if z.restore == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -15489,6 +15613,11 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.lastToken)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "20"
+			o = append(o, 0xa2, 0x32, 0x30)
+			o = msgp.AppendInt64(o, z.lastRevision)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "3"
 			o = append(o, 0xa1, 0x33)
 			o = msgp.AppendUint64(o, z.lastID)
@@ -15527,32 +15656,32 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 				return
 			}
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "8"
 			o = append(o, 0xa1, 0x38)
 			o = msgp.AppendUint64(o, z.lastLoss)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "9"
 			o = append(o, 0xa1, 0x39)
 			o = msgp.AppendInt64(o, z.clockOffset)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "10"
 			o = append(o, 0xa2, 0x31, 0x30)
 			o = msgp.AppendString(o, z.lastRestore)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "semaphores"
 			o = append(o, 0xaa, 0x73, 0x65, 0x6d, 0x61, 0x70, 0x68, 0x6f, 0x72, 0x65, 0x73)
 			o = msgp.AppendInt(o, z.semaphores)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "absentees"
 			o = append(o, 0xa9, 0x61, 0x62, 0x73, 0x65, 0x6e, 0x74, 0x65, 0x65, 0x73)
 			o = msgp.AppendInt(o, z.absentees)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "restore"
 			o = append(o, 0xa7, 0x72, 0x65, 0x73, 0x74, 0x6f, 0x72, 0x65)
 			if z.restore == nil {
@@ -15601,6 +15730,12 @@ func (z *snapshotHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.lastToken, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "lastToken")
+				return
+			}
+		case "20":
+			z.lastRevision, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "lastRevision")
 				return
 			}
 		case "3":
@@ -15720,7 +15855,7 @@ func (z *snapshotHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *snapshotHeader) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.stats.Msgsize() + 2 + z.nodes.Msgsize() + 2 + msgp.ArrayHeaderSize
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.stats.Msgsize() + 2 + z.nodes.Msgsize() + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.sessions {
 		s += z.sessions[za0001].Msgsize()
 	}

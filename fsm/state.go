@@ -111,7 +111,13 @@ func (s *State) mutable(sem *semState) *record {
 // add creates a semaphore.
 func (s *State) add(name string, capacity int64, settings semaphore.Settings) *semState {
 	s.lastID++
-	stored := storedSemaphore{id: s.lastID, name: strings.Clone(name), capacity: capacity, unusedSince: s.now}
+	stored := storedSemaphore{
+		id:          s.lastID,
+		name:        strings.Clone(name),
+		capacity:    capacity,
+		unusedSince: s.now,
+		revision:    s.nextRevision(),
+	}
 	sem := s.insert(newRecord(stored, s.epoch))
 	s.setSettings(sem, settings)
 	s.schedule(sem)

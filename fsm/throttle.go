@@ -126,9 +126,9 @@ func (s *State) pause(req *semaphore.Pause) semaphore.Reply {
 	if req.Duration < 0 || req.Duration > semaphore.MaxDuration {
 		return reject(semaphore.OutOfRange("the pause"))
 	}
-	sem := s.expireAndGet(req.Key)
-	if sem == nil {
-		return reject(semaphore.ErrNoSemaphore)
+	sem, err := s.findToChange(req.Key, req.IfRevision)
+	if err != nil {
+		return reject(err)
 	}
 
 	growth := growthForScheduler(sem)
@@ -151,6 +151,9 @@ func (s *State) pause(req *semaphore.Pause) semaphore.Reply {
 	} else {
 		sc.throttle.pause(s.now, micros(req.Duration))
 		end = sc.throttle.pausedUntil
+	}
+	if end != previousEnd || req.Duration == 0 {
+		s.revise(sem)
 	}
 	if end != previousEnd {
 		s.report(semaphore.Change{

@@ -14,7 +14,7 @@ const (
 	// The request was rejected and changed nothing.
 	CodeInvalid   Code = "ERR"       // invalid argument for this semaphore
 	CodeNoSem     Code = "NOSEM"     // no such semaphore
-	CodeConflict  Code = "CONFLICT"  // the request contradicts the semaphore's settings, or the holder's grant or wait
+	CodeConflict  Code = "CONFLICT"  // the request contradicts the semaphore's settings or revision, or the holder's grant or wait
 	CodeTooMany   Code = "TOOMANY"   // more permits than the capacity, the group limit or the rate
 	CodeInUse     Code = "INUSE"     // the semaphore cannot be deleted while held, or the holder has another owner
 	CodeQueueFull Code = "QUEUEFULL" // the wait queue is full
@@ -67,6 +67,7 @@ var (
 	ErrNoSemaphore = &Error{CodeNoSem, "no such semaphore"}
 	ErrInUse       = &Error{CodeInUse, "permits of this semaphore are held; add FORCE to delete it anyway"}
 	ErrHolderInUse = &Error{CodeInUse, "another process uses this holder ID; use a new HOLDER, or add FRESH to take it over"}
+	ErrRevision    = &Error{CodeConflict, "the semaphore has changed since this revision; read it again with SEM.INFO"}
 	ErrQueueFull   = &Error{CodeQueueFull, "the queue has reached --max-waiters"}
 	ErrOutOfMemory = &Error{CodeOOM, "the semaphores have reached --max-memory; the request was not applied"}
 	ErrSuperseded  = &Error{CodeSuperseded, "a newer request from the same holder has replaced this one in the queue"}

@@ -101,6 +101,7 @@ type Info struct {
 	Groups          int64            // number of groups that a Groups request would list; 0 in Redis mode
 	LastToken       int64            // of the latest grant
 	MinToken        int64            // all later tokens are greater; at least LastToken, and at least every Create.MinToken
+	Revision        int64            // identifies the latest change of a setting or a pause; never repeats, and is never 0
 	Settings        Settings
 	Counters        Counters
 }

@@ -127,6 +127,10 @@ type Resize struct {
 	Capacity int64
 	Settings Settings
 	User     string // the sender, for Change.User
+
+	// IfRevision makes the request fail with ErrRevision unless it is the semaphore's Info.Revision. 0 matches any
+	// revision. The request raises the revision even if it changes no value, so a copy of it that arrives later fails.
+	IfRevision int64
 }
 
 // SetGroup overrides the settings of one group (SEM.GROUP). An unset field keeps its current value.
@@ -140,6 +144,8 @@ type SetGroup struct {
 	Rate   OptionalRate // applies in addition to Settings.Rate
 	Budget OptionalRate // applies in addition to Settings.Budget
 	User   string       // the sender, for Change.User
+
+	IfRevision int64 // as in Resize
 }
 
 // Pause stops all grants for Duration. Waiters stay in the queue. If a longer pause is in force, it continues. A
@@ -150,6 +156,10 @@ type Pause struct {
 	Group    string
 	HasGroup bool   // pause only Group, which may be ""
 	User     string // the sender, for Change.User
+
+	// IfRevision is as in Resize, and is set only if Duration is 0. Other pauses raise the revision only if they begin
+	// or grow.
+	IfRevision int64
 }
 
 // Inspect asks for the Info of a semaphore (SEM.INFO).

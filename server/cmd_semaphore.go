@@ -49,6 +49,9 @@ func permitCommands() []*command {
 // bucketUsage is the syntax of the token buckets, which both a semaphore and a group can have.
 const bucketUsage = " [RATE n ms [BURST b]] [BUDGET n ms [BURST b]]"
 
+// revisionUsage is the option with which a change names the revision that it expects.
+const revisionUsage = " [IFREVISION n]"
+
 func managementCommands() []*command {
 	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms] [GROUPLIMIT n] [MAXWAITERS n]" + bucketUsage
 	return []*command{
@@ -56,10 +59,10 @@ func managementCommands() []*command {
 			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // it raises other semaphores' tokens too
 			summary:    "Creates a semaphore, or confirms that it exists with these settings.",
 			reply:      "`OK`, or `CONFLICT` if it exists with other settings."},
-		{name: "sem.resize", usage: "key capacity" + settings, flags: flagWrite, parse: parseResize,
+		{name: "sem.resize", usage: "key capacity" + settings + revisionUsage, flags: flagWrite, parse: parseResize,
 			summary: "Changes the capacity and settings of a semaphore.",
 			reply:   "`[capacity, in_use, available]`"},
-		{name: "sem.pause", usage: "key ms [GROUP group]", flags: flagWrite | flagFast, parse: parsePause,
+		{name: "sem.pause", usage: "key ms [GROUP group]" + revisionUsage, flags: flagWrite | flagFast, parse: parsePause,
 			summary: "Stops all grants, or those of one group, for a time, and keeps the queue. A shorter pause does not end a longer one, but 0 resumes.",
 			reply:   "The time until the pause ends."},
 		{name: "sem.delete", usage: "key [FORCE]", flags: flagWrite, parse: parseDelete,
@@ -87,7 +90,7 @@ func managementCommands() []*command {
 
 func groupCommands() []*command {
 	return []*command{
-		{name: "sem.group", usage: "key group [LIMIT n] [WEIGHT n]" + bucketUsage + " [RESET]", flags: flagWrite | flagAdmin, parse: parseGroup,
+		{name: "sem.group", usage: "key group [LIMIT n] [WEIGHT n]" + bucketUsage + " [RESET]" + revisionUsage, flags: flagWrite | flagAdmin, parse: parseGroup,
 			summary: "Sets the limit, weight, rate or budget of a group. LIMIT 0 stops its grants. RESET removes the previous override.",
 			reply:   "`OK`"},
 		{name: "sem.groups", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseGroups,

@@ -155,7 +155,12 @@ func parseCreate(p *parser) semaphore.Request {
 func parseResize(p *parser) semaphore.Request {
 	r := semaphore.Resize{Key: p.key(), Capacity: p.capacity("capacity"), User: p.user}
 	for p.nextOption() {
-		parseSetting(p, &r.Settings)
+		switch p.option {
+		case "IFREVISION":
+			r.IfRevision = p.token("IFREVISION")
+		default:
+			parseSetting(p, &r.Settings)
+		}
 	}
 	return r
 }
@@ -229,9 +234,12 @@ func parseGroup(p *parser) semaphore.Request {
 			p.failf(misplacedBurst)
 		case "RESET":
 			r.Reset = true
+		case "IFREVISION":
+			r.IfRevision = p.token("IFREVISION")
 		}
 	}
-	if p.seen == 0 {
+	hasChange := r.Limit.Set || r.Weight.Set || r.Rate.Set || r.Budget.Set || r.Reset
+	if !hasChange {
 		p.failf("SEM.GROUP needs LIMIT, WEIGHT, RATE, BUDGET or RESET")
 	}
 	return r
@@ -240,8 +248,18 @@ func parseGroup(p *parser) semaphore.Request {
 func parsePause(p *parser) semaphore.Request {
 	r := semaphore.Pause{Key: p.key(), Duration: p.duration("the pause", 0, semaphore.MaxDuration, ""), User: p.user}
 	for p.nextOption() {
-		r.Group = p.text("GROUP")
-		r.HasGroup = true
+		switch p.option {
+		case "GROUP":
+			r.Group = p.text("GROUP")
+			r.HasGroup = true
+		case "IFREVISION":
+			r.IfRevision = p.token("IFREVISION")
+		}
+	}
+
+	// Many clients report the same overload at once. All but one would fail, although their pauses commute.
+	if r.IfRevision != 0 && r.Duration > 0 {
+		p.failf("IFREVISION applies only to the end of a pause: SEM.PAUSE key 0")
 	}
 	return r
 }

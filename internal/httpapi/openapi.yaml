@@ -309,6 +309,7 @@ paths:
                 budget: {type: integer, format: int64, description: "Cost per period. Requires budget_period_ms. If both are 0, the budget is off."}
                 budget_period_ms: {type: integer, format: int64}
                 budget_burst: {type: integer, format: int64, description: "Requires budget. Default: a twentieth of it."}
+                if_revision: {$ref: "#/components/schemas/IfRevision"}
       responses:
         "200":
           description: Success.
@@ -339,6 +340,7 @@ paths:
               properties:
                 duration_ms: {type: integer, format: int64, description: "0 ends the pause."}
                 group: {type: string, description: "Pauses only this group."}
+                if_revision: {$ref: "#/components/schemas/IfRevision"}
       responses:
         "200":
           description: Success.
@@ -439,6 +441,7 @@ paths:
                 budget_period_ms: {type: integer, format: int64}
                 budget_burst: {type: integer, format: int64, description: "Requires budget. Default: a twentieth of it."}
                 reset: {type: boolean, description: "Removes the override."}
+                if_revision: {$ref: "#/components/schemas/IfRevision"}
       responses:
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
@@ -556,11 +559,17 @@ components:
         paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
         next_start_ms: {type: integer, format: int64, description: "Until the pause, the rate and the budget allow a grant."}
         wait_reason: {$ref: "#/components/schemas/WaitReason"}
+    IfRevision:
+      type: integer
+      format: int64
+      description: >-
+        Makes the change fail with CONFLICT unless this is the semaphore's revision, so that a late copy of it changes nothing.
+        A pause accepts it only with a duration of 0.
     Semaphore:
       type: object
       required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason,
         excess, quarantined, missing, surplus, groups, lost_node_waiters, next_expiry_ms, last_token, min_token, fencing_rows, budget_available,
-        lease_ms, max_lease_ms, max_hold_ms, quarantine_ms, idle_ms, group_limit, max_waiters, rate, rate_period_ms,
+        revision, lease_ms, max_lease_ms, max_hold_ms, quarantine_ms, idle_ms, group_limit, max_waiters, rate, rate_period_ms,
         rate_burst, budget, budget_period_ms, budget_burst,
         grants_immediate, grants_waited, refused, wait_timeouts, releases, renewals, expirations, reconciled,
         wait_ms_total, held_ms_total, cost_total]
@@ -587,6 +596,7 @@ components:
         min_token: {type: integer, format: int64, description: "All later tokens are greater."}
         fencing_rows: {type: integer, format: int64, description: "Rows that a fencing table needs."}
         budget_available: {type: integer, format: int64, description: "Negative in debt, and 0 without a budget."}
+        revision: {type: integer, format: int64, description: "Identifies the latest change of a setting or a pause."}
         lease_ms: {type: integer, format: int64, description: "Default lease. This and the next settings are -1 if they are off."}
         max_lease_ms: {type: integer, format: int64}
         max_hold_ms: {type: integer, format: int64}

@@ -139,7 +139,8 @@ func create(r *request) response {
 }
 
 func resize(r *request) response {
-	reply := r.doWithBody("SEM.RESIZE", settingFields()...)
+	fields := append(settingFields(), field{"if_revision", "IFREVISION", integer})
+	reply := r.doWithBody("SEM.RESIZE", fields...)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
 	}
@@ -150,6 +151,7 @@ func pause(r *request) response {
 	reply := r.doWithBody("SEM.PAUSE",
 		field{"duration_ms", positional, integer},
 		field{"group", "GROUP", text},
+		field{"if_revision", "IFREVISION", integer},
 	)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
@@ -164,6 +166,7 @@ func setGroup(r *request) response {
 		{"reset", "RESET", boolean},
 		{"limit", "LIMIT", integer},
 		{"weight", "WEIGHT", integer},
+		{"if_revision", "IFREVISION", integer},
 	}
 	reply := r.doWithBody("SEM.GROUP", append(fields, bucketFields()...)...)
 	if reply.Err != nil {

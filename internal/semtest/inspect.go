@@ -60,7 +60,7 @@ func infoReportsTheState(s *sem) {
 	s.create(3, settings)
 	i := s.info()
 	equal(s, "empty", *i, semaphore.Info{Name: s.key, Usage: semaphore.Usage{Capacity: 3, Available: 3}, FencingRows: 3,
-		LastToken: i.LastToken, MinToken: i.MinToken, Settings: settings})
+		LastToken: i.LastToken, MinToken: i.MinToken, Revision: i.Revision, Settings: settings})
 
 	s.grant(semaphore.Acquire{Holder: "a", Permits: 2, Lease: long})
 	g := s.grant(semaphore.Acquire{Holder: "b", Lease: 2 * long})

@@ -30,8 +30,8 @@ func RunWithin(t *testing.T, bounds Bounds, open func(t *testing.T) semaphore.Ba
 	for _, c := range slices.Concat(serialCases(), detachCases()) {
 		t.Run(c.name, func(t *testing.T) { c.run(newSem(t)) })
 	}
-	// The naive backend, which tests the other cases, has no rates.
-	for _, c := range slices.Concat(parallelCases(), rateCases()) {
+	// The naive backend, which tests the other cases, has neither rates nor revisions.
+	for _, c := range slices.Concat(parallelCases(), rateCases(), revisionCases()) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			c.run(newSem(t))

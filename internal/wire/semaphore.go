@@ -39,6 +39,7 @@ type Semaphore struct {
 	MinToken        int64 `json:"min_token"`
 	FencingRows     int64 `json:"fencing_rows"`
 	BudgetAvailable int64 `json:"budget_available"`
+	Revision        int64 `json:"revision"`
 	Settings
 	Counters
 }
@@ -108,6 +109,7 @@ func NewSemaphore(info *semaphore.Info) Semaphore {
 		MinToken:        info.MinToken,
 		FencingRows:     info.FencingRows,
 		BudgetAvailable: info.BudgetAvailable,
+		Revision:        info.Revision,
 		Settings:        newSettings(info.Settings),
 		Counters:        newCounters(info.Counters),
 	}

@@ -32,6 +32,18 @@ local function make_explicit(settings)
   Sem.provisional = 0
   Sem.idle_ms = settings.idle_ms or 0
   Sem.last_used_at = Call.now
+  Lifecycle.revise()
+end
+
+-- change_error rejects a change unless the semaphore exists, and has the revision if_revision. 0 matches any.
+local function change_error(request)
+  if not Sem.exists then
+    return Errors.NO_SEMAPHORE
+  end
+  if request.if_revision ~= 0 and request.if_revision ~= Sem.revision then
+    return Errors.OTHER_REVISION
+  end
+  return nil
 end
 
 -- create takes capacity, settings, min_token and if_absent.
@@ -70,12 +82,9 @@ function Admin.recreate(request)
   return 'null'
 end
 
--- resize takes capacity and settings.
+-- resize takes capacity, settings and if_revision.
 function Admin.resize(request)
-  if not Sem.exists then
-    return 'error', Errors.NO_SEMAPHORE
-  end
-  local message = Lifecycle.config_error(request.capacity, request.settings)
+  local message = change_error(request) or Lifecycle.config_error(request.capacity, request.settings)
   if message then
     return 'error', message
   end
@@ -94,6 +103,7 @@ function Admin.resize(request)
   Permits.free = math.max(0, Permits.unheld() - missing)
 
   Lifecycle.apply_settings(request.settings)
+  Lifecycle.revise()
   make_explicit(request.settings)
   if request.settings.idle_ms or request.settings.rate or request.settings.budget then
     Sem.last_used_at = Call.now -- or a new IDLE or a faster bucket could delete the semaphore at once
@@ -108,12 +118,18 @@ function Admin.resize(request)
   return 'usage', Permits.usage()
 end
 
--- pause takes duration_ms. It answers how long the pause lasts from now.
+-- pause takes duration_ms and if_revision. It answers how long the pause lasts from now.
 function Admin.pause(request)
-  if not Sem.exists then
-    return 'error', Errors.NO_SEMAPHORE
+  local message = change_error(request)
+  if message then
+    return 'error', message
   end
+
+  local previous_end_us = Sem.paused_until_us
   Throttle.pause(request.duration_ms)
+  if request.duration_ms == 0 or Sem.paused_until_us > previous_end_us then
+    Lifecycle.revise()
+  end
   Sem.last_used_at = Call.now -- or ending a pause early could delete the semaphore at once
   return 'number', Throttle.paused_ms()
 end

@@ -240,9 +240,14 @@ func (s *Session) appendRequest(b []byte, op *Op) []byte {
 			{"provisional", r.Provisional},
 		})
 	case semaphore.Resize:
-		return appendMap(b, fields{{"op", "resize"}, {"capacity", r.Capacity}, {"settings", r.Settings}})
+		return appendMap(b, fields{
+			{"op", "resize"},
+			{"capacity", r.Capacity},
+			{"settings", r.Settings},
+			{"if_revision", r.IfRevision},
+		})
 	case semaphore.Pause:
-		return appendMap(b, fields{{"op", "pause"}, {"duration_ms", r.Duration}})
+		return appendMap(b, fields{{"op", "pause"}, {"duration_ms", r.Duration}, {"if_revision", r.IfRevision}})
 	case semaphore.Delete:
 		return appendMap(b, fields{{"op", "delete"}, {"force", r.Force}})
 	case Maintain:

@@ -6,6 +6,7 @@ local Errors = {
   OUT_OF_MEMORY = 'OOM Redis is out of memory; the request was not applied',
   SUPERSEDED = 'SUPERSEDED a newer request from the same holder has replaced this one in the queue',
   HOLDER_IN_USE = 'INUSE another process uses this holder ID; use a new HOLDER, or add FRESH to take it over',
+  OTHER_REVISION = 'CONFLICT the semaphore has changed since this revision; read it again with SEM.INFO',
   PERMITS_IN_USE = 'INUSE permits of this semaphore are held; add FORCE to delete it anyway',
 
   -- The others are arguments for string.format.

@@ -99,6 +99,7 @@ function Inspect.info()
     next_expiry_ms = Call.remaining(next_expiry_at),
     last_token = Sem.last_token,
     min_token = math.max(Sem.last_token, Call.token_floor),
+    revision = Sem.revision,
     settings = Sem.copy(Sem.SETTINGS, {}),
     counters = Sem.copy(Sem.COUNTERS, {}),
   }

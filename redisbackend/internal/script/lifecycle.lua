@@ -48,6 +48,12 @@ function Lifecycle.apply_settings(settings)
   Throttle.configure()
 end
 
+-- revise records that a change was accepted, so that no later copy of it can name the current revision. Like a token,
+-- the revision follows the clock, and so does not repeat even if Redis has lost the semaphore.
+function Lifecycle.revise()
+  Sem.revision = math.max(Sem.revision, Call.token_floor) + 1
+end
+
 -- room_error explains why Redis cannot take another semaphore, if it cannot.
 local function room_error()
   if Call.out_of_memory then
@@ -79,6 +85,7 @@ function Lifecycle.create(config)
     Sem.idle_ms = Call.header.default_idle_ms
   end
   Lifecycle.apply_settings(config.settings)
+  Lifecycle.revise()
 
   local adopts_permits = Permits.held + Permits.free > 0
   if not adopts_permits then

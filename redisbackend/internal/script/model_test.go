@@ -168,6 +168,7 @@ func describe(results []Result) []string {
 		case *semaphore.Info:
 			value.LastToken, value.FencingRows, value.Groups = 0, 0, 0
 			value.MinToken = 0
+			value.Revision = 0
 			value.NextStart = roundUp(value.NextStart)
 		case *semaphore.HolderPage:
 			for i := range value.Rows {

@@ -302,6 +302,7 @@ func (d *decoder) info(name string) *semaphore.Info {
 		{"budget_available", &info.BudgetAvailable},
 		{"last_token", &info.LastToken},
 		{"min_token", &info.MinToken},
+		{"revision", &info.Revision},
 		{"settings", func() { d.readMap(settingFields(&info.Settings)) }},
 		{"counters", func() { info.Counters = d.counters() }},
 	})

@@ -4,7 +4,7 @@
 -- table Sem, such as Sem.capacity. Other modules change them freely, and Sem.store writes those that have changed.
 --
 -- The semaphore exists if the Hash has a capacity. Otherwise the Hash is a tombstone, which expires. It keeps
--- last_token, so that tokens keep increasing if the semaphore is created again.
+-- last_token and revision, so that both keep increasing if the semaphore is created again.
 
 local Sem = {
   exists = false,
@@ -78,6 +78,7 @@ local FIELDS = {
   'capacity',
   'implicit',            -- 1 if an acquire has created the semaphore, until a create or a resize confirms it
   'provisional',         -- 1 if it is implicit, and its capacity came from the client instead of a template
+  'revision',            -- see Lifecycle.revise
   'last_used_at',        -- where idle_ms counts from
 
   -- throttle.lua
@@ -146,10 +147,10 @@ function Sem.is_stored()
   return stored.format ~= nil
 end
 
--- make_tombstone keeps only the state of the tokens. It raises last_token to at least 1, because Admin.recreate
--- takes 0 to mean that the semaphore was lost rather than deleted.
+-- make_tombstone keeps only the tokens and the revision. It raises last_token to at least 1, because
+-- Admin.recreate takes 0 to mean that the semaphore was lost rather than deleted.
 function Sem.make_tombstone()
-  assign({last_token = math.max(Sem.last_token, 1), tokens_raised = Sem.tokens_raised})
+  assign({last_token = math.max(Sem.last_token, 1), tokens_raised = Sem.tokens_raised, revision = Sem.revision})
 end
 
 -- clear_throttle is for a semaphore that no longer has a rate, a budget or a pause.
