@@ -52,7 +52,7 @@ func TestStandaloneNodeGrowsAndShrinks(t *testing.T) {
 
 func TestStandaloneNodeCannotJoinAnotherCluster(t *testing.T) {
 	t.Parallel()
-	f, other := newTestCluster(t, 1, 0), formed(t, "a")
+	f, other := newTestCluster(t, 1, 0), formed(t, "a", "b")
 	f.edit("a", standalone)
 	f.start("a")
 	f.stop("a")

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
@@ -68,6 +69,30 @@ func TestWipedNodeReplacesItsOldIdentity(t *testing.T) {
 	lost.Dial().Want(1, "SEM.CHECK", "pool", "a", held.Token)
 	cluster.Followers().Without(lost).Kill() // the new node and the leader must form a quorum
 	lost.Dial().Want(1, "SEM.RELEASE", "pool", "a")
+}
+
+// The first node has no address to ask for its cluster, and its flag allows it to form one alone.
+func TestWipedFirstNodeFormsNoSecondCluster(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.Config{}.NewCluster(t, 0)
+	first := cluster.Add("--bootstrap-expect", "1")
+	cluster.Add("--join", first.Peer)
+	cluster.Add("--join", first.Peer)
+	cluster.Start()
+	cluster.AwaitMembers(3)
+	c := first.Dial()
+	c.Want("OK", "SEM.CREATE", "pool", 1)
+	c.Acquire("pool", "HOLDER", "a", "LEASE", 600_000)
+
+	first.Kill()
+	first.Wipe()
+	first.Start()
+
+	if strings.Contains(first.Log(), "cluster formed") {
+		t.Fatal("the wiped node has formed a second cluster")
+	}
+	first.Dial().Want(nil, "SEM.ACQUIRE", "pool", "HOLDER", "b")
+	cluster.AwaitMembers(3)
 }
 
 func TestRemovedNodeCannotRestart(t *testing.T) {

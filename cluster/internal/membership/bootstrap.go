@@ -34,12 +34,18 @@ type bootstrapper struct {
 	gossip      []string         // addresses that other empty nodes reported in the previous round
 	reservation reservationWatch // decides when to give up a reservation
 
-	// Written by recordCaller, when another node probes this one.
-	clusterCaller atomic.Pointer[string] // address of the latest caller that has a cluster ID
+	memberCall atomic.Pointer[memberCall] // the latest one, or nil; written by recordConnection
 
 	mu      sync.Mutex
 	seen    map[string]time.Time // last call from each peer address; at most maxSeenPeers
 	blocker error                // why the previous round failed, if known
+}
+
+// memberCall is a connection to this empty node from a node that has a cluster ID. A node that has lost its disk gets
+// such calls from the members of its old cluster.
+type memberCall struct {
+	address string
+	at      time.Time
 }
 
 // step runs one round and returns how long to wait before the next.
@@ -84,9 +90,9 @@ func (b *bootstrapper) joinOrForm(ctx context.Context, nodes []probeResult) erro
 // discover probes the join addresses, the nodes that have probed this one, and the nodes that those know of.
 // Empty nodes thus all find each other, even if they share only one join address.
 func (b *bootstrapper) discover(ctx context.Context) []probeResult {
-	caller := b.clusterCaller.Swap(nil)
-	if caller != nil && b.mayJoinClusterOf(ctx, *caller) {
-		b.sawPeer(*caller)
+	member, calls := b.callingMember()
+	if calls && b.mayJoinClusterOf(ctx, member) {
+		b.sawPeer(member)
 	}
 
 	// A node with neither Join nor BootstrapExpect waits for an operator's SEM.NODE ADD. It ignores the addresses
@@ -105,7 +111,7 @@ func (b *bootstrapper) discover(ctx context.Context) []probeResult {
 	return nodes
 }
 
-// mayJoinClusterOf reports whether this node may join the cluster of a member that has probed it. The probe alone is
+// mayJoinClusterOf reports whether this node may join the cluster of a member that has called it. The call alone is
 // not enough, because the member may be looking for another node that used to have this node's address.
 func (b *bootstrapper) mayJoinClusterOf(ctx context.Context, caller string) bool {
 	info, err := b.client.probe(ctx, caller)
@@ -117,7 +123,7 @@ func (b *bootstrapper) mayJoinClusterOf(ctx context.Context, caller string) bool
 
 // isSeed reports whether the join addresses lead only to this node. That is typical of the first node of a cluster,
 // which the others were told to join. If such a node loses its disk, it has no address to ask, and can find its
-// cluster only through the members that probe it.
+// cluster only through the members that call it.
 func (b *bootstrapper) isSeed(ctx context.Context) bool {
 	for _, address := range b.self.Join {
 		info, err := b.client.probe(ctx, address)
@@ -208,12 +214,28 @@ func (b *bootstrapper) status() error {
 // response to the probe includes them, so that empty nodes learn of each other.
 func (b *bootstrapper) recordCaller(from transport.Peer) []string {
 	earlier := b.seenPeers()
-	if from.Cluster == "" {
+	if from.Cluster == "" { // about any other caller, the next round decides; see mayJoinClusterOf
 		b.sawPeer(from.Address)
-	} else {
-		b.clusterCaller.Store(&from.Address) // the next round decides; see mayJoinClusterOf
 	}
 	return earlier
+}
+
+// recordConnection records a connection of any purpose, if it is a memberCall. Probes alone would not do: followers
+// send none for as long as they take this node for their leader.
+func (b *bootstrapper) recordConnection(from transport.Peer) {
+	if b.self.hasState() || from.Cluster == "" || from.Node == b.self.id {
+		return
+	}
+	b.memberCall.Store(&memberCall{address: from.Address, at: time.Now()})
+}
+
+// callingMember returns the address of the latest memberCall, if that was within listenTime.
+func (b *bootstrapper) callingMember() (address string, ok bool) {
+	call := b.memberCall.Load()
+	if call == nil || time.Since(call.at) >= listenTime {
+		return "", false
+	}
+	return call.address, true
 }
 
 // sawPeer remembers the address of a caller for discoveryTimeout.

@@ -250,3 +250,90 @@ func TestWipedSeedRejoins(t *testing.T) {
 		}
 	})
 }
+
+// newGrownCluster returns a running cluster that its first node has formed alone, and that the others have joined.
+func (s *sim) newGrownCluster(size int, electionTimeout time.Duration) []*node {
+	s.Helper()
+	seed := s.newNode()
+	seed.cfg.BootstrapExpect = 1
+	nodes := []*node{seed}
+	for len(nodes) < size {
+		nodes = append(nodes, s.newNode(seed))
+	}
+	for _, n := range nodes {
+		n.cfg.ElectionTimeout = electionTimeout
+	}
+	s.start(nodes...)
+	s.waitCluster(nodes...)
+	return nodes
+}
+
+func TestWipedSeedFormsNoSecondCluster(t *testing.T) {
+	const usual = 500 * time.Millisecond
+	for name, c := range map[string]struct {
+		follower        bool
+		down            time.Duration
+		electionTimeout time.Duration
+	}{
+		"leader":                   {electionTimeout: usual},
+		"leader, down for long":    {down: 3 * time.Minute, electionTimeout: usual},
+		"leader, not missed yet":   {electionTimeout: 3 * listenTime},
+		"follower":                 {follower: true, electionTimeout: usual},
+		"follower, down for long":  {follower: true, down: 3 * time.Minute, electionTimeout: usual},
+		"follower, slow heartbeat": {follower: true, down: 3 * time.Minute, electionTimeout: 3 * listenTime},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(s *sim) {
+				n := s.newGrownCluster(3, c.electionTimeout)
+				seed := n[0]
+				if c.follower {
+					s.must(seed.Transfer(s.Context(), ""))
+				}
+				equal(s, "the seed leads", s.waitCluster(n...) == seed, !c.follower)
+
+				s.stop(seed)
+				s.wipe(seed)
+				time.Sleep(c.down)
+				s.start(seed)
+				s.waitCluster(n...)
+				equal(s, "clusters formed", seed.log.Count("cluster formed"), 1)
+			})
+		})
+	}
+}
+
+func TestLoneFounderWaitsWhileAClusterCallsIt(t *testing.T) {
+	simulate(t, func(s *sim) {
+		old := s.newCluster(3)
+		s.stop(old[2])
+		n := s.newNode(s.newNode()) // its join address is dead, so it may not join just any caller
+		n.listen = old[2].listen
+		n.cfg.BootstrapExpect = 1
+		s.start(n)
+		time.Sleep(10 * listenTime)
+		s.wantError(n.Ready(false), "a member of an existing cluster calls this node")
+
+		s.stop(old...)
+		s.waitCluster(n)
+	})
+}
+
+func TestLowBootstrapExpectIsAnError(t *testing.T) {
+	const tooLow = `level=ERROR msg="--bootstrap-expect is too low`
+	simulate(t, func(s *sim) {
+		n := s.newCluster(2)
+		third, fourth := s.newNode(n...), s.newNode(n...)
+		s.start(third)
+		s.waitCluster(n[0], n[1], third)
+		settle()
+		equal(s, "errors with 2 of 3", n[1].log.Count(tooLow), 0)
+
+		s.start(fourth)
+		s.waitLog(n[0], tooLow)
+		s.waitLog(n[1], tooLow)
+		equal(s, "errors of a node that only joins", third.log.Count(tooLow), 0)
+
+		s.must(errOf(n[0].Remove(s.Context(), fourth.id())))
+		s.waitLog(n[1], `msg=resolved problem="--bootstrap-expect`)
+	})
+}

@@ -21,6 +21,11 @@ const (
 	logInterval      = 30 * time.Second // the minimum time between repeats of a log message
 )
 
+// listenTime is the longest time between two calls from a running cluster to the address of a member. The leader polls
+// its members, and each follower calls its leader, or all members if it has none. They do so in every round of
+// background work, without a back-off. A round takes probeTimeout at most, and the pause after it 1.5 seconds.
+const listenTime = 3 * time.Second
+
 // IdentityStore holds the node's identity. Update must be durable when it returns.
 type IdentityStore interface {
 	Get() storage.Identity

@@ -20,6 +20,8 @@ func (m *Manager) Introduce() transport.Peer {
 // them. For any other purpose the peer must have this node's cluster ID, and accepting the connection pins this node
 // to that cluster (see localNode.pin).
 func (m *Manager) Admit(purpose transport.Purpose, peer transport.Peer) error {
+	m.bootstrapper.recordConnection(peer)
+
 	switch {
 	case purpose == transport.RPC:
 		return nil

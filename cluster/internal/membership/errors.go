@@ -9,6 +9,7 @@ import (
 var (
 	errStarting        = errors.New("the node is starting")
 	errNoCluster       = errors.New("this node has not joined a cluster yet")
+	errListening       = errors.New("listening for an existing cluster")
 	errJoinRejected    = errors.New("join rejected")
 	errStandalone      = errors.New("this node has no peers; start it with --peer-listen")
 	errNoCommonVersion = errors.New("the members have no entry version in common: replace the binaries that are too old or too new")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -35,10 +36,35 @@ func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
 	if voters[0].ID != b.self.id {
 		return nil // another node is the founder
 	}
+	if expect == 1 {
+		if err := b.checkNoClusterCalls(); err != nil {
+			return err
+		}
+	}
 
 	err = b.foundCluster(ctx, voters)
 	b.self.logIfError(slog.LevelInfo, "bootstrap failed; retrying", err)
 	return err
+}
+
+// checkNoClusterCalls returns an error until this node has listened for listenTime, and no cluster has called it.
+//
+// A node that forms a cluster alone needs nobody's consent. But it may be empty because it has lost its disk, and the
+// cluster that it once formed may have grown. It would then grant the same permits as that cluster.
+func (b *bootstrapper) checkNoClusterCalls() error {
+	// Usually the next round finds the caller's cluster and joins it. The error lasts if this node cannot reach the
+	// caller, or may not join; see mayJoinClusterOf.
+	if member, calls := b.callingMember(); calls {
+		err := fmt.Errorf("a member of an existing cluster calls this node from %s: add that address to --join, or stop that member", member)
+		b.self.logIfError(slog.LevelWarn, "not forming a cluster", err)
+		return err
+	}
+
+	if time.Since(b.self.created) < listenTime {
+		b.self.logLimited(slog.LevelInfo, "listening for an existing cluster before forming one", "duration", listenTime)
+		return errListening
+	}
+	return nil
 }
 
 // emptyNodes returns the nodes that are free to form a cluster, including this one, sorted by ID. It fails if they

@@ -26,8 +26,9 @@ type reconciler struct {
 	list    *memberList
 	changer *changer
 
-	catchUp catchUp          // zero while this node does not lead
-	noLog   loglimit.Problem // see checkLogArrives
+	catchUp   catchUp          // zero while this node does not lead
+	noLog     loglimit.Problem // see checkLogArrives
+	lowExpect loglimit.Problem // see checkBootstrapExpect
 
 	// For checkJoinAddresses.
 	foundOwnCluster bool      // discovery has found another member since the start
@@ -48,7 +49,22 @@ func (r *reconciler) step(ctx context.Context) time.Duration {
 	}
 	r.checkJoinAddresses(ctx)
 	r.checkLogArrives()
+	r.checkBootstrapExpect()
 	return r.self.interval()
+}
+
+// checkBootstrapExpect logs an error if BootstrapExpect is no majority of the voters. That many nodes could lose their
+// disks and form a second cluster, while the others are out of reach and keep their quorum.
+func (r *reconciler) checkBootstrapExpect() {
+	expect := r.self.BootstrapExpect
+	voters := len(r.self.voters())
+	if expect == 0 || expect > voters/2 {
+		r.lowExpect.End(r.self.Logger)
+		return
+	}
+	r.lowExpect.Persists(r.self.Logger, 0,
+		"--bootstrap-expect is too low, so this node could form a second cluster if it loses its data: set it to the number of voters, and list them in --join",
+		"bootstrap_expect", expect, "voters", voters)
 }
 
 // checkLogArrives logs an error if this node has stored a term, which ties it to its cluster, but gets no log. It cannot
