@@ -88,6 +88,15 @@ func (r recoveryFSM) Apply(l *raft.Log) any {
 	return r.stateMachine.Apply(l)
 }
 
+// Snapshot implements raft.FSM. raft.RecoverCluster calls it after the replay, for the first state of the new cluster.
+func (r recoveryFSM) Snapshot() (raft.FSMSnapshot, error) {
+	r.mu.Lock()
+	r.state.SkipLostTokens(r.clock.Wall().UnixMicro())
+	r.mu.Unlock()
+
+	return r.stateMachine.Snapshot()
+}
+
 // configurationsBefore returns the configurations between the previous command and index, oldest first.
 func (r recoveryFSM) configurationsBefore(index uint64) []raft.Configuration {
 	var found []raft.Configuration

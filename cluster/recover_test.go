@@ -12,6 +12,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // loseQuorum stops a cluster of three, and gives all nodes the RecoverSingle that node a has logged.
@@ -21,6 +22,13 @@ func loseQuorum(t *testing.T) (f *testCluster, token int64) {
 	token = f.acquire("h")
 	f.wantApplied("a")
 	f.stop("b", "c")
+	f.prepareRecovery()
+	return f, token
+}
+
+// prepareRecovery stops node a once it has logged a RecoverSingle, and gives that to all nodes.
+func (f *testCluster) prepareRecovery() {
+	f.t.Helper()
 	f.wantLogged("a", "no quorum")
 	f.stop("a")
 
@@ -28,7 +36,6 @@ func loseQuorum(t *testing.T) (f *testCluster, token int64) {
 	for name := range f.cfg {
 		f.edit(name, func(c *Config) { c.RecoverSingle = points[len(points)-1][1] })
 	}
-	return f, token
 }
 
 // recovered is like loseQuorum, but also starts node a.
@@ -55,6 +62,24 @@ func TestRecoverSingleKeepsGrants(t *testing.T) {
 	}
 	if got := f.nodes["a"].store.Identity.Get().Cluster; got != cluster {
 		t.Errorf("cluster %s after a second recovery, want %s", got, cluster)
+	}
+}
+
+func TestTokensAheadOfTheClockRiseThroughARecovery(t *testing.T) {
+	t.Parallel()
+	f := formed(t, "a", "b", "c")
+	raise := semaphore.Create{Key: "raised", Capacity: 1, MinToken: time.Now().Add(24 * time.Hour).UnixMicro()}
+	testutil.Await(t, func() error { return f.leading().Do([]semaphore.Request{raise})[0].Err })
+	f.wantApplied("a")
+	f.stop("a")
+	lost := f.acquire("lost")
+	f.stop("b", "c")
+	f.start("a")
+	f.prepareRecovery()
+	f.start("a")
+
+	if got := f.acquire("new"); got <= lost {
+		t.Errorf("token %d after %d, which the survivor has missed", got, lost)
 	}
 }
 

@@ -47,6 +47,7 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 			return Result{}, fmt.Errorf("fsm: entry: batch: %w", err)
 		}
 	}
+	s.measureTokenLead()
 
 	result.Events = s.events
 	result.Expired = s.expired
@@ -67,10 +68,15 @@ func (s *State) advanceClocks(clock Time, wall int64) {
 	// A lease that does not expire has the deadline never, so the clock must not reach that value.
 	s.now = max(s.now, min(clock, never-1))
 
-	s.wall = wall
-	if wall > maxWall {
-		s.wall = 0
+	s.wall = plausibleWall(wall)
+}
+
+// plausibleWall returns wall, or 0 if it is from a broken clock.
+func plausibleWall(wall int64) int64 {
+	if wall < 0 || wall > maxWall {
+		return 0
 	}
+	return wall
 }
 
 // applyBatch decodes one batch, and executes it if its session accepts it.

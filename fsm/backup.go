@@ -25,6 +25,7 @@ func (b *Backup) Summary() backupfile.Summary {
 		Created:    b.created.UnixMilli(),
 		Clock:      int64(state.now),
 		LastToken:  state.lastToken,
+		TokenLead:  state.tokenLead,
 		Semaphores: state.stats.Semaphores,
 		Holders:    state.stats.Holders,
 		InUse:      state.stats.InUse,

@@ -38,7 +38,7 @@
 // time. Their bytes depend only on the log, which lets nodes compare checksums.
 //
 // A backup is a snapshot without what belongs to a running cluster (backup.go). Restoring one is a series of ordinary
-// requests (restorebackup.go).
+// requests (restorebackup.go). Tokens keep rising through a restore (token.go).
 //
 // Any change of behavior needs a new version, or nodes diverge during a rolling upgrade. See [NewestVersion].
 //

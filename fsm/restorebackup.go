@@ -120,6 +120,7 @@ func (s *State) startRestore(req *RestoreChunk, chunk *backupfile.Chunk) *semaph
 	state.epoch = s.epoch
 	state.now = Time(summary.Clock)
 	state.lastToken = summary.LastToken
+	state.tokenLead = summary.TokenLead
 	s.restore = &pendingRestore{storedRestore: storedRestore{id: strings.Clone(req.ID)}, state: state}
 	s.restore.advance(chunk, s.now)
 	return nil
@@ -193,6 +194,8 @@ func (s *State) finishRestore(req *RestoreChunk, summary backupfile.Summary) *se
 
 	// All semaphores share one counter, so this also covers those that only one of the states has.
 	s.lastToken = max(s.lastToken, restored.lastToken)
+	s.skipTokens(s.wall, restored.tokenLead)
+
 	s.clockOffset = s.Now().sub(restored.now)
 	s.now = restored.now
 

@@ -194,6 +194,9 @@ type storedState struct {
 	clockOffset int64 `msg:"9"`
 	// lastRestore is the ID of the latest restore that was completed, or "".
 	lastRestore string `msg:"10"`
+	// tokenLead is the most that lastToken has been ahead of the wall clock, in microseconds, since the clock last caught
+	// up with it. See token.go.
+	tokenLead int64 `msg:"11"`
 }
 
 // loss records that a process was declared lost. It disconnects the waiters that the process had at that time.

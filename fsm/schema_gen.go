@@ -15554,8 +15554,8 @@ func (z *sessionChange) Msgsize() (s int) {
 func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.now == 0 {
 		zb0001Len--
@@ -15585,17 +15585,21 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.semaphores == 0 {
+	if z.tokenLead == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.absentees == 0 {
+	if z.semaphores == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.restore == nil {
+	if z.absentees == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
+	}
+	if z.restore == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -15672,16 +15676,21 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.lastRestore)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "11"
+			o = append(o, 0xa2, 0x31, 0x31)
+			o = msgp.AppendInt64(o, z.tokenLead)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "semaphores"
 			o = append(o, 0xaa, 0x73, 0x65, 0x6d, 0x61, 0x70, 0x68, 0x6f, 0x72, 0x65, 0x73)
 			o = msgp.AppendInt(o, z.semaphores)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "absentees"
 			o = append(o, 0xa9, 0x61, 0x62, 0x73, 0x65, 0x6e, 0x74, 0x65, 0x65, 0x73)
 			o = msgp.AppendInt(o, z.absentees)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "restore"
 			o = append(o, 0xa7, 0x72, 0x65, 0x73, 0x74, 0x6f, 0x72, 0x65)
 			if z.restore == nil {
@@ -15812,6 +15821,12 @@ func (z *snapshotHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "lastRestore")
 				return
 			}
+		case "11":
+			z.tokenLead, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "tokenLead")
+				return
+			}
 		case "semaphores":
 			z.semaphores, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -15863,7 +15878,7 @@ func (z *snapshotHeader) Msgsize() (s int) {
 	for za0002 := range z.losses {
 		s += z.losses[za0002].Msgsize()
 	}
-	s += 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.lastRestore) + 11 + msgp.IntSize + 10 + msgp.IntSize + 8
+	s += 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.lastRestore) + 3 + msgp.Int64Size + 11 + msgp.IntSize + 10 + msgp.IntSize + 8
 	if z.restore == nil {
 		s += msgp.NilSize
 	} else {

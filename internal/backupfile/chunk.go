@@ -34,6 +34,7 @@ type Summary struct {
 	Created    int64 // Unix milliseconds
 	Clock      int64 // the state machine's time, to which the times in the items refer
 	LastToken  int64 // the highest fencing token so far
+	TokenLead  int64 // how far the tokens may be ahead of the wall clock, in microseconds
 	Semaphores int64
 	Holders    int64
 	InUse      int64 // permits

@@ -2,6 +2,7 @@ package backupfile
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"testing/iotest"
 )
 
-var sampleSummary = Summary{Version: 1, Created: 2, Clock: 3, LastToken: 4, Semaphores: 5, Holders: 6, InUse: 7}
+var sampleSummary = Summary{Version: 1, Created: 2, Clock: 3, LastToken: 4, TokenLead: 5, Semaphores: 6, Holders: 7, InUse: 8}
 
 func write(t *testing.T, items ...[]byte) []byte {
 	t.Helper()
@@ -88,7 +89,7 @@ func TestAnyDamageIsDetected(t *testing.T) {
 func TestIntactChunksMustBelongTogether(t *testing.T) {
 	a := write(t, []byte("a"))
 	b := write(t, []byte("b"))
-	last := len(a) - (2*u32Size + headerSize + 7*8)
+	last := len(a) - (2*u32Size + headerSize + binary.Size(Summary{}))
 	middle := last - (2*u32Size + headerSize + 1)
 
 	wantRejected(t, slices.Concat(a[:middle], a[last:]), "chunk 1 is missing")

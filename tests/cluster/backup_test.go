@@ -85,6 +85,42 @@ func (f interruption) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
+func TestTokensAheadOfTheClockRiseThroughARestore(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 1)
+	node := cluster.Nodes[0]
+	c := connectThroughBalancer(t, cluster)
+	node.Dial().Want("OK", "SEM.CREATE", "pool", 3, "MINTOKEN", time.Now().Add(24*time.Hour).UnixMicro())
+	var backup bytes.Buffer
+	if _, err := c.Backup(t.Context(), &backup); err != nil {
+		t.Fatal(err)
+	}
+
+	var highest int64
+	grantThree := func() {
+		raw := node.Dial()
+		for holder := range 3 {
+			token := raw.Acquire("pool", "HOLDER", holder).Token
+			if token <= highest {
+				t.Fatalf("got token %d after %d", token, highest)
+			}
+			highest = token
+		}
+	}
+	grantThree()
+
+	// The second restore must also exceed the tokens that followed the first.
+	for range 2 {
+		node.Kill()
+		node.Wipe()
+		node.Start()
+		if _, err := c.Restore(t.Context(), bytes.NewReader(backup.Bytes()), false); err != nil {
+			t.Fatal(err)
+		}
+		grantThree()
+	}
+}
+
 func TestRestoreUnderLoadSurvivesALeaderCrash(t *testing.T) {
 	t.Parallel()
 	const holders = 3000 // enough for several chunks
