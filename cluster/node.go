@@ -107,6 +107,7 @@ func (n *Node) buildRequestPath(p peers) {
 		checksummer: n.checksummer,
 		followers:   n.followers,
 		metrics:     cfg.Metrics,
+		logger:      cfg.Logger,
 		fatal:       cfg.Fatal,
 		wake:        n.wake,
 		expired:     n.reportExpired,

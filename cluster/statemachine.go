@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"runtime"
 	"slices"
 	"sync"
@@ -31,6 +32,7 @@ type stateMachine struct {
 	checksummer *checksummer
 	followers   *forward.Server
 	metrics     *Metrics
+	logger      *slog.Logger
 	fatal       func(error) // does not return
 	wake        func()      // called after each entry, which may have made room for the next
 	expired     func([]semaphore.Expiry)
@@ -42,6 +44,8 @@ type stateMachine struct {
 	state      *fsm.State
 	lastClock  clockReading // the state's clock, and when this node applied the entry that set it
 	incomplete bool         // entries were skipped because the node closed before they were flushed
+
+	tokensAhead bool // the tokens were far ahead of the clock after the last entry
 
 	view       atomic.Pointer[stateView] // never nil
 	logBytes   atomic.Int64              // applied since the last snapshot
@@ -147,6 +151,7 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 		m.lastClock = clockReading{clock: m.state.Now(), seen: m.clock.Monotonic()}
 	}
 	m.publish()
+	m.checkTokenLead()
 
 	m.replier.entryApplied(l.Term, result, m.state)
 	m.followers.Publish(result)
@@ -159,6 +164,18 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	}
 	m.wake()
 	return response
+}
+
+// checkTokenLead warns when the tokens get far ahead of this node's clock. Earlier backups do not know of that lead, so
+// a new cluster that is restored from one would issue lower tokens.
+func (m *stateMachine) checkTokenLead() {
+	lead := time.UnixMicro(m.state.LastToken()).Sub(m.clock.Wall())
+	ahead := lead > semaphore.TokenTolerance
+	if ahead && !m.tokensAhead {
+		m.logger.Warn("fencing tokens are far ahead of the clock; check the clock, and take a new backup unless you have one from since they jumped",
+			"lead", lead.Round(time.Second))
+	}
+	m.tokensAhead = ahead
 }
 
 // wantsReplies reports whether this node delivers the replies for a process. It does not compute other replies.

@@ -16,6 +16,9 @@ import "github.com/semserver/semserver/semaphore"
 // and as far below maxRestoredToken.
 const maxSkippedToken = semaphore.MaxMinToken + 1<<50
 
+// LastToken returns the highest token or MINTOKEN of any semaphore. All later tokens exceed it.
+func (s *State) LastToken() int64 { return s.lastToken }
+
 // measureTokenLead updates tokenLead at the end of an entry.
 func (s *State) measureTokenLead() {
 	if s.wall == 0 {

@@ -360,7 +360,9 @@ func (w *worker) revokeIfUnwanted(event script.Result) {
 // deliver hands a grant to its client, with the remaining lease. If the lease expired while the reply was lost,
 // a waiter is queued again, and any other client has to retry.
 func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
-	if !w.tokensRaised {
+	if w.tokensRaised {
+		w.env.checkTokenLead(w.name, g.Token)
+	} else {
 		w.env.raiseTokenFloor(g.Token)
 	}
 

@@ -2,6 +2,7 @@ package redisbackend
 
 import (
 	"fmt"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -68,6 +69,22 @@ func TestMinTokenDoesNotRaiseTheTokensOfOtherSemaphores(t *testing.T) {
 	}
 	if floor := e.env.tokenFloor.Load(); floor != got {
 		t.Errorf("the floor is %d, want the last ordinary token %d", floor, got)
+	}
+}
+
+func TestTokensFarAheadOfTheClockAreLoggedOnce(t *testing.T) {
+	var log testutil.LogBuffer
+	e := open(t, redisd.Run(t).URL(), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	for _, c := range []struct {
+		lead     time.Duration
+		warnings int
+	}{{time.Minute, 0}, {24 * time.Hour, 1}, {48 * time.Hour, 1}} {
+		key := c.lead.String()
+		one(e, semaphore.Create{Key: key, Capacity: 1, MinToken: time.Now().Add(c.lead).UnixMicro()})
+		one(e, semaphore.Acquire{Key: key, Holder: "x", Permits: 1})
+		if got := log.Count("far ahead of the clock"); got != c.warnings {
+			t.Errorf("got %d warnings after a lead of %v, want %d", got, c.lead, c.warnings)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // env is the state shared by the key workers and the reconciler.
@@ -24,6 +25,7 @@ type env struct {
 	tokenFloor atomic.Int64  // the highest fencing token seen that follows the clock; see script.Call.TokenFloor
 	waiters    atomic.Int64  // unanswered acquires with a WAIT
 	halted     atomic.Bool   // all requests fail with SHUTDOWN
+	leadLogged atomic.Bool   // checkTokenLead has warned
 }
 
 func newEnv(cfg Config) (*env, error) {
@@ -53,6 +55,19 @@ func newEnv(cfg Config) (*env, error) {
 // callDeadline returns the deadline of a call that is sent now. Both times are Unix milliseconds on Redis's clock.
 func (e *env) callDeadline(now int64) int64 {
 	return now + max(time.Second, 2*e.Redis.Timeout).Milliseconds()
+}
+
+// checkTokenLead warns about the first token that MINTOKEN has put far ahead of the clock.
+func (e *env) checkTokenLead(name string, token int64) {
+	lead := time.Until(time.UnixMicro(token))
+	if lead <= semaphore.TokenTolerance {
+		return
+	}
+	logged := e.leadLogged.Swap(true)
+	if !logged {
+		e.Logger.Warn("fencing tokens are far ahead of the clock, so they can repeat if Redis loses writes",
+			"semaphore", name, "lead", lead.Round(time.Second))
+	}
 }
 
 func (e *env) raiseTokenFloor(token int64) {

@@ -19,6 +19,9 @@ const (
 	// MaxMinToken is the largest MINTOKEN. Tokens must stay below 2^53 to be exact as doubles, so this leaves half of
 	// their range for the grants that follow.
 	MaxMinToken = 1 << 52
+	// TokenTolerance is how far tokens can be ahead of the clock before that is worth a warning. Tokens follow the clock
+	// in microseconds, so a MINTOKEN near it changes next to nothing.
+	TokenTolerance = time.Hour
 	// MaxDuration is the longest lease, wait or setting.
 	MaxDuration = 100 * 365 * 24 * time.Hour
 	// MaxPriority is the largest PRIORITY. See Acquire.Priority.

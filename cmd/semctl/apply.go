@@ -16,11 +16,8 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/semaphore"
 )
-
-// clockTolerance is how far a token floor can be ahead of the local clock before apply asks for confirmation. Tokens
-// follow the clock in microseconds, so a floor near it changes next to nothing.
-const clockTolerance = time.Hour
 
 type applyOptions struct {
 	file    string
@@ -132,7 +129,7 @@ func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out 
 		return nil
 	}
 
-	if plan.MinToken > time.Now().Add(clockTolerance).UnixMicro() {
+	if plan.MinToken > time.Now().Add(semaphore.TokenTolerance).UnixMicro() {
 		operation := fmt.Sprintf("raise future fencing tokens above %d, which is ahead of the clock", plan.MinToken)
 		if err := opts.confirm.ask(ctx, operation); err != nil {
 			return err

@@ -108,6 +108,9 @@ func TestTokensAheadOfTheClockRiseThroughARestore(t *testing.T) {
 		}
 	}
 	grantThree()
+	if got := warnings(node.Log(), "far ahead of the clock"); len(got) != 1 {
+		t.Errorf("got the warnings %q, want one about the tokens", got)
+	}
 
 	// The second restore must also exceed the tokens that followed the first.
 	for range 2 {
