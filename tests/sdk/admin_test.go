@@ -4,10 +4,15 @@ package sdk
 
 import (
 	"fmt"
+	"io"
+	"net"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
@@ -43,7 +48,83 @@ func TestCreateAndResize(t *testing.T) {
 		f.wantFields(c.call("resize", "s", "capacity=7"), "capacity=7 in_use=3 available=4")
 		waiter.finish()
 		f.wantFields(c.call("resize", "s", "capacity=0"), "capacity=0 in_use=0 available=0")
+		f.wantFields(c.call("info", "s"), fmt.Sprint("revision=", f.info("s", "revision")))
 	})
+}
+
+// Calls that have read the same revision compete for it, and all but one must repeat.
+func TestConcurrentResizesAllSucceed(t *testing.T) {
+	run(t, bothBackends, func(f *fixture) {
+		f.setCapacity("s", 0)
+		clients := []*sdkClient{f.client(), f.client()}
+		var resizes []*task
+		for i := range 20 {
+			resizes = append(resizes, clients[i%2].do("resize", "name=s", fmt.Sprint("capacity=", i+1)))
+		}
+		for i, resize := range resizes {
+			resize.want("OK")
+			f.wantFields(parseFields(resize.message), fmt.Sprint("capacity=", i+1))
+		}
+	})
+}
+
+func TestChangesThatAlwaysComeSecondFail(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		f.setCapacity("s", 1)
+		c := f.client("addrs="+f.fakeServer(f.overtakeChanges), "retry=3000")
+		c.call("pause", "s", "for=600000") // it names no revision
+
+		for _, change := range []*task{
+			c.do("resize", "name=s", "capacity=2"),
+			c.do("setgroup", "name=s", "group=acme", "limit=1"),
+			c.do("pause", "name=s", "for=0"),
+		} {
+			change.want("ServerError:CONFLICT")
+		}
+		f.wantInfo("s", "capacity", 1)
+		f.wantInfo("s", "groups", 0)
+		if f.info("s", "paused_ms") == 0 {
+			f.Error("the pause has ended")
+		}
+	})
+}
+
+// overtakeChanges passes a client's commands on to the server, but raises the revision of "s" ahead of each change.
+func (f *fixture) overtakeChanges(socket net.Conn) {
+	var replies sync.WaitGroup
+	defer replies.Wait()
+	defer socket.Close()
+
+	rival, err := resptest.Dial(f.addrs[0])
+	if err != nil {
+		return
+	}
+	defer rival.Close()
+
+	upstream, err := net.Dial("tcp", f.addrs[0])
+	if err != nil {
+		return
+	}
+	defer upstream.Close()
+	replies.Go(func() { _, _ = io.Copy(socket, upstream) })
+
+	client := resptest.Over(socket)
+	server := resptest.Over(upstream)
+	for {
+		request, err := client.Receive(testutil.Timeout)
+		if err != nil {
+			return
+		}
+		args := request.([]any)
+		if slices.Contains([]any{"SEM.RESIZE", "SEM.GROUP", "SEM.PAUSE"}, args[0]) {
+			if _, err := rival.Do("SEM.RESIZE", "s", 1); err != nil {
+				return
+			}
+		}
+		if err := server.Send(args...); err != nil {
+			return
+		}
+	}
 }
 
 func TestSettings(t *testing.T) {

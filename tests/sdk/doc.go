@@ -64,7 +64,7 @@
 //	setgroup ID client=ID name=NAME group=G [limit=N] [weight=N] [BUCKETS] [reset=1]
 //	pause ID client=ID name=NAME for=MS [group=G]
 //	info ID client=ID name=NAME                               -> capacity in_use available holders waiters paused SETTINGS
-//	                                                             wait_reason budget_available
+//	                                                             wait_reason budget_available revision
 //	holders ID client=ID name=NAME                            -> count first (a holder ID, or "-") cost
 //	waiters ID client=ID name=NAME                            -> count first priority cost
 //

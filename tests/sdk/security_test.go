@@ -57,11 +57,13 @@ func writeFile(t *testing.T, content string) string {
 	return path
 }
 
-// withLogin returns the setup with servers that require a login. The user "app" has only the documented permissions.
+// withLogin returns the setup with servers that require a login. The user "app" has only the documented permissions,
+// and "resizer" may change a semaphore but not read it.
 func (s setup) withLogin(t *testing.T) setup {
 	users := fmt.Sprintf(`user default off
 user admin on #%[1]x ~* +@all
 user app on #%[1]x ~s +sem.acquire +sem.renew +sem.release +sem.cancel
+user resizer on #%[1]x ~s +sem.resize
 `, sha256.Sum256([]byte(password)))
 	s.acl = true
 	return s.with("--acl-file", writeFile(t, users))
@@ -84,6 +86,16 @@ func TestTLSAndMinimalUser(t *testing.T) {
 		holder.finish()
 		waiter.wantPermit().finish()
 		c.start("other", "failopen=1").want("ServerError:NOPERM")
+	})
+}
+
+func TestResizeByUserWhoMayNotReadRevision(t *testing.T) {
+	run(t, setup{modes: "one"}.withLogin(t), func(f *fixture) {
+		f.setCapacity("s", 1)
+		c := f.client("user=resizer", "password="+password)
+		c.do("info", "name=s").want("ServerError:NOPERM")
+		f.wantFields(c.call("resize", "s", "capacity=2"), "capacity=2")
+		c.do("pause", "name=s", "for=0").want("ServerError:NOPERM")
 	})
 }
 

@@ -94,6 +94,8 @@ export interface Info extends Usage, Settings {
   groups: number;
   /** The latest fencing token. */
   lastToken: number;
+  /** Rises with each change of the settings, of a group, or of a pause. */
+  revision: number;
   /** How long the first waiter has waited. */
   oldestWaitMs: number | undefined;
   /** The time until the next lease expires. */
@@ -245,6 +247,7 @@ export function parseInfo(reply: Reply): Info {
     waiters: number("waiters"),
     groups: number("groups"),
     lastToken: number("last_token"),
+    revision: number("revision"),
     oldestWaitMs: optional(number("oldest_wait_ms")),
     nextExpiryMs: optional(number("next_expiry_ms")),
     nextStartMs: number("next_start_ms"),

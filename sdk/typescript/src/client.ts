@@ -18,7 +18,10 @@ import {
   type Usage,
   type Waiter,
 } from "./admin.js";
+import { sleep } from "./async.js";
+import { RETRY_DELAY_MS } from "./commands.js";
 import type { Context } from "./context.js";
+import { hasCode, ServerError } from "./errors.js";
 import { FailOpen } from "./failopen.js";
 import { Failover } from "./failover.js";
 import { Lifetime } from "./lifetime.js";
@@ -104,19 +107,23 @@ export class Client {
   /** Changes the capacity of a semaphore, and the settings that are given. Shrinking revokes no permit. */
   async resize(name: string, capacity: number, settings: Settings = {}): Promise<Usage> {
     checkCount("capacity", capacity);
-    return parseUsage(await this.#call("SEM.RESIZE", name, [capacity, ...resizeArguments(settings)]));
+    return parseUsage(await this.#change("SEM.RESIZE", name, [capacity, ...resizeArguments(settings)]));
   }
 
   /** Gives a group its own limit, weight, rate or budget. Requires cluster mode. */
   async setGroup(name: string, group: string, options: GroupOptions): Promise<void> {
     checkString("group", group);
-    await this.#call("SEM.GROUP", name, [group, ...groupArguments(options)]);
+    await this.#change("SEM.GROUP", name, [group, ...groupArguments(options)]);
   }
 
   /** Stops the grants of a semaphore, or of one of its groups, for a time, as after HTTP 429. 0 resumes. */
   async pause(name: string, durationMs: number, options: PauseOptions = {}): Promise<void> {
     checkDuration("durationMs", durationMs);
-    await this.#call("SEM.PAUSE", name, [Math.ceil(durationMs), ...pauseArguments(options)]);
+    const args = [Math.ceil(durationMs), ...pauseArguments(options)];
+
+    // A pause that begins or grows names no revision, because many processes send one at once.
+    if (durationMs === 0) await this.#change("SEM.PAUSE", name, args);
+    else await this.#call("SEM.PAUSE", name, args);
   }
 
   /** Returns the state and the settings of a semaphore. */
@@ -147,15 +154,58 @@ export class Client {
     return this.close();
   }
 
-  /** Sends an administrative command. During an outage, it fails like an acquire. */
-  async #call(verb: string, name: string, args: Command = []): Promise<Reply> {
+  /** Makes an administrative call with one command. */
+  #call(verb: string, name: string, args: Command = []): Promise<Reply> {
+    return this.#administer(name, (deadline) => this.#send([verb, name, ...args], deadline));
+  }
+
+  /**
+   * Sends a change with the semaphore's current revision. An attempt that we have given up can still reach the server.
+   * The revision keeps it from undoing a later change.
+   */
+  #change(verb: string, name: string, args: Command): Promise<Reply> {
+    return this.#administer(name, async (deadline) => {
+      for (;;) {
+        const condition = await this.#revisionCondition(name, deadline);
+        try {
+          return await this.#send([verb, name, ...args, ...condition], deadline);
+        } catch (error) {
+          if (!hasCode(error, "CONFLICT")) throw error;
+        }
+
+        if (performance.now() >= deadline) {
+          throw new ServerError(`CONFLICT "${name}" kept changing until the retry timeout; check it, and try again`);
+        }
+        await sleep(Math.random() * RETRY_DELAY_MS); // so that the losers do not collide again
+      }
+    });
+  }
+
+  /** Returns the arguments that name the current revision, or none if the user may not read it. */
+  async #revisionCondition(name: string, deadline: number): Promise<Command> {
+    try {
+      const { revision } = parseInfo(await this.#send(["SEM.INFO", name], deadline));
+      return ["IFREVISION", revision];
+    } catch (error) {
+      if (hasCode(error, "NOPERM")) return [];
+      throw error;
+    }
+  }
+
+  /** Runs the steps of an administrative call. They share one deadline, and `close` waits for all of them. */
+  #administer(name: string, steps: (deadline: number) => Promise<Reply>): Promise<Reply> {
     checkString("name", name);
     const { failover, lifetime } = this.#context;
     lifetime.checkOpen();
+    return lifetime.track(steps(performance.now() + failover.retryWindowMs()));
+  }
 
-    if (failover.outage) await lifetime.track(failover.probe());
-    const options = { withinMs: failover.retryWindowMs(), failFast: true };
-    const { value } = await lifetime.track(failover.send([verb, name, ...args], options));
+  /** Sends an administrative command. During an outage, it fails like an acquire. */
+  async #send(command: Command, deadline: number): Promise<Reply> {
+    const { failover } = this.#context;
+    if (failover.outage) await failover.probe();
+
+    const { value } = await failover.send(command, { withinMs: deadline - performance.now(), failFast: true });
     return value;
   }
 

@@ -72,6 +72,11 @@ export function rejection(message: string): ServerError {
   return message.startsWith("OOM ") ? new OutOfMemoryError(message) : new ServerError(message);
 }
 
+/** Reports whether the server has rejected a request with this error code. */
+export function hasCode(error: unknown, code: string): boolean {
+  return error instanceof ServerError && error.code === code;
+}
+
 /** The server is at --max-clients, or this process is out of file descriptors. Applications see `UnavailableError`. */
 export class OverloadedError extends UnavailableError {}
 

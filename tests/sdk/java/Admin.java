@@ -103,6 +103,7 @@ final class Admin {
                 format(new Usage(info.capacity(), info.inUse(), info.available())),
                 "holders=" + info.holders(),
                 "waiters=" + info.waiters(),
+                "revision=" + info.revision(),
                 "paused=" + info.paused().toMillis(),
                 "lease=" + millis(settings.lease()),
                 "maxlease=" + millis(settings.maxLease()),

@@ -103,6 +103,7 @@ def describe_result(result):
                 "available": result.available,
                 "holders": result.holders,
                 "waiters": result.waiters,
+                "revision": result.revision,
                 "paused": ms(result.paused),
                 "lease": ms(result.lease),
                 "maxlease": ms(result.max_lease),

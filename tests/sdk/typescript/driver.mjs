@@ -171,6 +171,7 @@ const commands = {
       ...usageFields(info),
       holders: info.holders,
       waiters: info.waiters,
+      revision: info.revision,
       paused: info.pausedMs,
       lease: info.leaseMs,
       maxlease: info.maxLeaseMs,

@@ -1,10 +1,15 @@
 """Administration: the settings, the typed results, and the commands behind them. The coroutines run on the loop."""
 
+import asyncio
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypedDict
 
 from ._engine import Engine
+from ._errors import ServerError
+from ._failover import RETRY_DELAY, jitter
+from ._lease import now
 from ._options import integer, milliseconds, text, without_none
+from ._resp import Command
 
 PAGE_SIZE = 1000  # the most that the server lists at once
 
@@ -75,6 +80,7 @@ class SemaphoreInfo:
     holders: int
     waiters: int
     last_token: int
+    revision: int  # rises with each change of the settings, of a group, or of a pause
     oldest_wait: float  # how long the first waiter has waited
     next_expiry: float | None  # until the next lease expires
     next_start: float  # until the pause, the rate and the budget allow the next grant
@@ -138,7 +144,7 @@ async def create(engine: Engine, name: str, capacity: int, options: CreateOption
 async def resize(engine: Engine, name: str, capacity: int, settings: Settings) -> Usage:
     given = without_none(settings, Settings.__annotations__)
     command = ("SEM.RESIZE", text("name", name), integer("capacity", capacity), *_encode_settings(given))
-    capacity, in_use, available, *_ = await engine.call(command)
+    capacity, in_use, available, *_ = await _change(engine, name, command)
     return Usage(capacity=capacity, in_use=in_use, available=available)
 
 
@@ -147,18 +153,55 @@ async def set_group(engine: Engine, name: str, group: str, reset: bool, settings
     command = ["SEM.GROUP", text("name", name), text("group", group), *_encode_settings(given)]
     if reset:
         command.append("RESET")
-    await engine.call(tuple(command))
+    await _change(engine, name, tuple(command))
 
 
 async def pause(engine: Engine, name: str, seconds: float, group: str | None) -> None:
     command: list[str | int] = ["SEM.PAUSE", text("name", name), milliseconds("seconds", seconds)]
     if group is not None:
         command += ["GROUP", text("group", group)]
-    await engine.call(tuple(command))
+
+    if seconds == 0:
+        await _change(engine, name, tuple(command))
+    else:
+        await engine.call(tuple(command))  # it names no revision, because many processes pause at once
+
+
+async def _change(engine: Engine, name: str, command: Command) -> Any:
+    """Send a change with the semaphore's current revision, and return its reply.
+
+    An attempt that we have given up can still reach the server. The revision keeps it from undoing a later change.
+    """
+    deadline = now() + engine.failover.retry_window()
+    while True:
+        condition = await _revision_condition(engine, name, deadline)
+        try:
+            return await engine.call((*command, *condition), deadline=deadline)
+        except ServerError as error:
+            if error.code != "CONFLICT":
+                raise
+
+        if now() >= deadline:
+            raise ServerError(f"CONFLICT {name!r} kept changing until the retry timeout; check it, and try again")
+        await asyncio.sleep(jitter.uniform(0, RETRY_DELAY))  # so that the losers do not collide again
+
+
+async def _revision_condition(engine: Engine, name: str, deadline: float) -> Command:
+    """Return the arguments that name the current revision, or none if the user may not read it."""
+    try:
+        reply = await engine.call(("SEM.INFO", text("name", name)), deadline=deadline)
+    except ServerError as error:
+        if error.code == "NOPERM":
+            return ()
+        raise
+    return ("IFREVISION", _parse_info(reply).revision)
 
 
 async def info(engine: Engine, name: str) -> SemaphoreInfo:
-    reply = await engine.call(("SEM.INFO", text("name", name)))
+    return _parse_info(await engine.call(("SEM.INFO", text("name", name))))
+
+
+def _parse_info(reply: list[Any]) -> SemaphoreInfo:
     fields = dict(zip(reply[::2], reply[1::2], strict=True))
     return SemaphoreInfo(
         name=fields["name"],
@@ -169,6 +212,7 @@ async def info(engine: Engine, name: str) -> SemaphoreInfo:
         holders=fields["holders"],
         waiters=fields["waiters"],
         last_token=fields["last_token"],
+        revision=fields["revision"],
         oldest_wait=fields["oldest_wait_ms"] / 1000,
         next_expiry=_optional_seconds(fields["next_expiry_ms"]),
         next_start=fields["next_start_ms"] / 1000,

@@ -11,6 +11,7 @@ from ._alarms import Alarms
 from ._errors import SemserverError
 from ._fail_open import FailOpen
 from ._failover import Failover
+from ._lease import now
 from ._loop import CLEANUP_TIMEOUT, background
 from ._resp import Command
 from ._server import Server
@@ -35,12 +36,17 @@ class Engine:
         self.on_close: dict[str, Callable[[], None]] = {}  # by holder ID, for each one that waits or holds
         self._cleanups: set[asyncio.Task[None]] = set()
 
-    async def call(self, command: Command) -> Any:
-        """Send an administrative command, which must be idempotent, and return its reply."""
+    async def call(self, command: Command, *, deadline: float | None = None) -> Any:
+        """Send an administrative command, which must be idempotent, and return its reply.
+
+        Its retries end at `deadline`, or by default after the retry window.
+        """
         if self.closing:
             raise SemserverError("the client is closed")
         await self.failover.ready()
-        reply = await self.failover.call(command, within=self.failover.retry_window())
+
+        within = self.failover.retry_window() if deadline is None else deadline - now()
+        reply = await self.failover.call(command, within=within)
         return reply.value
 
     def clean_up(self, coroutine: Coroutine[Any, Any, None]) -> None:

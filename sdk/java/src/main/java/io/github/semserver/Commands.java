@@ -20,7 +20,7 @@ final class Commands {
     /** The limit of unanswered commands. Only renewals exceed it, so they never queue behind a flood of releases. */
     private static final int WINDOW = 128;
 
-    private static final long RETRY_DELAY_MS = 50;
+    static final long RETRY_DELAY_MS = 50;
 
     enum Kind {
         /** It is sent first, even if the window is full. */

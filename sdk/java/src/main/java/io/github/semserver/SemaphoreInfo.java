@@ -18,6 +18,7 @@ import java.util.OptionalLong;
  * @param holders the number of grants
  * @param waiters the number of waiting requests
  * @param lastToken the latest fencing token
+ * @param revision a number that rises with each change of the settings, of a group, or of a pause
  * @param oldestWait how long the first waiter has waited, or zero
  * @param nextExpiry the time until the next lease expires, if there is one
  * @param nextStart the time until the pause, the rate and the budget allow the next grant, or zero
@@ -36,6 +37,7 @@ public record SemaphoreInfo(
         long holders,
         long waiters,
         long lastToken,
+        long revision,
         Duration oldestWait,
         Optional<Duration> nextExpiry,
         Duration nextStart,
@@ -84,6 +86,7 @@ public record SemaphoreInfo(
                 fields.number("holders"),
                 fields.number("waiters"),
                 fields.number("last_token"),
+                fields.number("revision"),
                 fields.duration("oldest_wait_ms").orElse(Duration.ZERO),
                 fields.duration("next_expiry_ms"),
                 fields.duration("next_start_ms").orElse(Duration.ZERO),

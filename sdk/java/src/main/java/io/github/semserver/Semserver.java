@@ -8,6 +8,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Function;
 import javax.net.ssl.SSLContext;
 
@@ -72,7 +73,7 @@ public final class Semserver implements AutoCloseable {
     public Usage resize(String name, int capacity, Settings settings) throws InterruptedException {
         List<Object> command = command("SEM.RESIZE", name, capacity);
         command.addAll(settings.arguments());
-        return Usage.parse((List<?>) session.call(command));
+        return Usage.parse((List<?>) change(name, command));
     }
 
     /** Gives one group of a semaphore its own limit, weight, rate or budget. */
@@ -81,19 +82,17 @@ public final class Semserver implements AutoCloseable {
         for (GroupOption option : options) {
             command.addAll(option.arguments());
         }
-        session.call(command);
+        change(name, command);
     }
 
     /** Stops a semaphore's grants for a time, and returns the time until they resume. Zero resumes them now. */
     public Duration pause(String name, Duration duration) throws InterruptedException {
-        long millis = Millis.requireAtLeast(0, duration, "duration");
-        return Duration.ofMillis((Long) session.call(command("SEM.PAUSE", name, millis)));
+        return sendPause(name, duration, List.of());
     }
 
     /** Like {@link #pause(String, Duration)}, but stops only the grants of one group. */
     public Duration pause(String name, Duration duration, String group) throws InterruptedException {
-        long millis = Millis.requireAtLeast(0, duration, "duration");
-        return Duration.ofMillis((Long) session.call(command("SEM.PAUSE", name, millis, "GROUP", group)));
+        return sendPause(name, duration, List.of("GROUP", group));
     }
 
     /** Returns the state and the settings of a semaphore. */
@@ -118,6 +117,56 @@ public final class Semserver implements AutoCloseable {
     @Override
     public void close() {
         session.close();
+    }
+
+    private Duration sendPause(String name, Duration duration, List<String> options) throws InterruptedException {
+        long millis = Millis.requireAtLeast(0, duration, "duration");
+        List<Object> command = command("SEM.PAUSE", name, millis);
+        command.addAll(options);
+
+        // A pause that begins or grows names no revision, because many processes send one at once.
+        Object remaining = millis == 0 ? change(name, command) : session.call(command);
+        return Duration.ofMillis((Long) remaining);
+    }
+
+    /**
+     * Sends a change with the semaphore's current revision, and returns its reply. An attempt that we have given up can
+     * still reach the server. The revision keeps it from undoing a later change.
+     */
+    private Object change(String name, List<Object> command) throws InterruptedException {
+        long deadline = session.callDeadline();
+        while (true) {
+            var attempt = new ArrayList<>(command);
+            attempt.addAll(revisionCondition(name, deadline));
+            try {
+                return session.call(attempt, deadline);
+            } catch (ServerException e) {
+                if (!e.code().equals("CONFLICT")) {
+                    throw e;
+                }
+            }
+
+            if (Millis.now() >= deadline) {
+                throw new ServerException(
+                        "CONFLICT \"" + name + "\" kept changing until the retry timeout; check it, and try again");
+            }
+
+            // The pause is random, so that the losers do not collide again.
+            Thread.sleep(ThreadLocalRandom.current().nextLong(Commands.RETRY_DELAY_MS));
+        }
+    }
+
+    /** Returns the arguments that name the current revision, or none if the user may not read it. */
+    private List<Object> revisionCondition(String name, long deadline) throws InterruptedException {
+        try {
+            SemaphoreInfo info = SemaphoreInfo.parse((List<?>) session.call(command("SEM.INFO", name), deadline));
+            return List.of("IFREVISION", info.revision());
+        } catch (ServerException e) {
+            if (e.code().equals("NOPERM")) {
+                return List.of();
+            }
+            throw e;
+        }
     }
 
     private <T> List<T> list(String listing, String name, Function<List<?>, T> parser) throws InterruptedException {

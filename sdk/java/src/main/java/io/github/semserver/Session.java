@@ -60,6 +60,16 @@ final class Session implements Failover.Listener {
         return new IllegalStateException(CLOSED_MESSAGE);
     }
 
+    /** Returns how long to retry a command. */
+    long commandTimeout() {
+        return commandTimeout(retryTimeout);
+    }
+
+    /** Returns how long to retry a command that is pointless after the limit. */
+    long commandTimeout(long limit) {
+        return Math.max(Math.min(limit, retryTimeout), MIN_COMMAND_TIMEOUT_MS);
+    }
+
     // Any thread but the event loop may call the following methods.
 
     Permit acquire(Request request, long timeout) throws InterruptedException {
@@ -106,11 +116,22 @@ final class Session implements Failover.Listener {
 
     /** Sends a command, and returns its reply. */
     Object call(List<?> command) throws InterruptedException {
+        return call(command, callDeadline());
+    }
+
+    /** Like {@link #call(List)}, for one of several commands whose retries end at the same time. */
+    Object call(List<?> command, long deadline) throws InterruptedException {
         command.forEach(Resp::checkLength);
 
+        long timeout = Millis.until(deadline);
         var result = new CompletableFuture<Commands.Reply>();
-        startRequest(result, () -> forward(commands.submit(Commands.Kind.REQUEST, commandTimeout(), command), result));
+        startRequest(result, () -> forward(commands.submit(Commands.Kind.REQUEST, timeout, command), result));
         return await(result).value();
+    }
+
+    /** Returns when the retries of a call that starts now end. */
+    long callDeadline() {
+        return Millis.now() + commandTimeout();
     }
 
     /** Runs a cleanup on the event loop. The returned future completes when it has ended, and never fails. */
@@ -232,16 +253,6 @@ final class Session implements Failover.Listener {
 
     long retryTimeout() {
         return retryTimeout;
-    }
-
-    /** Returns how long to retry a command. */
-    long commandTimeout() {
-        return commandTimeout(retryTimeout);
-    }
-
-    /** Returns how long to retry a command that is pointless after the limit. */
-    long commandTimeout(long limit) {
-        return Math.max(Math.min(limit, retryTimeout), MIN_COMMAND_TIMEOUT_MS);
     }
 
     @Override
