@@ -98,8 +98,16 @@ type Usage struct {
 }
 
 // Resize changes the capacity and the given settings. It never revokes permits.
+//
+// It reads the semaphore's revision and names it in the request, so that a delayed copy cannot undo a later change. If
+// another change comes in between, it tries again. After Config.RetryTimeout of that, it returns ErrConflict, or
+// ErrUncertain if a reply was lost. A user without permission for SEM.INFO names no revision.
 func (c *Client) Resize(ctx context.Context, name string, capacity int64, settings Settings) (Usage, error) {
-	return query[Usage](ctx, c, idempotent, settings.appendTo("SEM.RESIZE", name, capacity)...)
+	return revise[Usage](ctx, c, name, resizeArgs(name, capacity, settings))
+}
+
+func resizeArgs(name string, capacity int64, settings Settings) []any {
+	return settings.appendTo("SEM.RESIZE", name, capacity)
 }
 
 // GroupOverride changes the settings of one group. Nil fields keep their value.
@@ -114,8 +122,9 @@ type GroupOverride struct {
 }
 
 // SetGroup gives a group its own limit, weight, rate or budget. It requires cluster mode.
+// It names the revision as [Client.Resize] does.
 func (c *Client) SetGroup(ctx context.Context, name, group string, override GroupOverride) error {
-	_, err := query[string](ctx, c, idempotent, groupArgs(name, group, override)...)
+	_, err := revise[string](ctx, c, name, groupArgs(name, group, override))
 	return err
 }
 
@@ -131,14 +140,24 @@ func groupArgs(name, group string, override GroupOverride) []any {
 }
 
 // Pause stops all grants for d, and keeps the queue. It returns the time until the pause ends. It
-// never shortens a pause, except that 0 ends it.
+// never shortens a pause, except that 0 ends it. That call names the revision as [Client.Resize] does.
 func (c *Client) Pause(ctx context.Context, name string, d time.Duration) (time.Duration, error) {
-	return query[time.Duration](ctx, c, idempotent, "SEM.PAUSE", name, millis(d))
+	return c.pause(ctx, name, d)
 }
 
 // PauseGroup is like Pause, but stops only the grants of one group. It requires cluster mode.
 func (c *Client) PauseGroup(ctx context.Context, name, group string, d time.Duration) (time.Duration, error) {
-	return query[time.Duration](ctx, c, idempotent, "SEM.PAUSE", name, millis(d), "GROUP", group)
+	return c.pause(ctx, name, d, "GROUP", group)
+}
+
+func (c *Client) pause(ctx context.Context, name string, d time.Duration, options ...any) (time.Duration, error) {
+	args := append([]any{"SEM.PAUSE", name, millis(d)}, options...)
+	if millis(d) == 0 {
+		return revise[time.Duration](ctx, c, name, args)
+	}
+
+	// The start of a pause names no revision, because many processes send it at once, for example after a 429.
+	return query[time.Duration](ctx, c, idempotent, args...)
 }
 
 // Reconcile restores permits that are missing from Redis, and returns their number. Permits can go missing only

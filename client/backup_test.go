@@ -56,10 +56,7 @@ func TestInterruptedBackupIsNotRepeatedIntoTheSameFile(t *testing.T) {
 }
 
 func TestRestoreKeepsNotAppliedAndUnknownApart(t *testing.T) {
-	const (
-		conflict = "-CONFLICT this restore is not in progress\r\n"
-		inUse    = "-INUSE permits are held\r\n"
-	)
+	const inUse = "-INUSE permits are held\r\n"
 	for name, tc := range map[string]struct {
 		replies []string
 		want    error

@@ -36,6 +36,7 @@
 //	connection.go   pipelines commands on one socket, and checks its health
 //	failover.go     replaces a failed connection, and declares outages
 //	command.go      retries all commands other than SEM.ACQUIRE
+//	revision.go     makes a change of settings conditional on the semaphore's revision
 //	transaction.go  sends changes of settings between MULTI and EXEC
 //	backup.go       streams a backup on a connection of its own, and restores one in chunks
 //	waits.go        sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL

@@ -63,6 +63,7 @@ var (
 	// ErrNoSemaphore means that the semaphore does not exist.
 	ErrNoSemaphore = &Error{Code: "NOSEM", Message: "no such semaphore"}
 	// ErrConflict means that the request contradicts the semaphore's settings, or what the holder already has.
+	// From Resize, SetGroup or Pause, it means that other changes kept coming first.
 	ErrConflict = &Error{Code: "CONFLICT", Message: "the request conflicts with the semaphore's state"}
 	// ErrTooMany means that the request is too large to ever be granted.
 	ErrTooMany = &Error{Code: "TOOMANY", Message: "the request exceeds the capacity, the group limit or the budget"}

@@ -29,6 +29,7 @@ type Info struct {
 	Paused     time.Duration // until the pause ends
 
 	Settings Settings // nil fields are unset
+	Revision int64    // rises with every change of the settings, the groups or a pause
 	Counters Counters
 
 	// Fields is the reply as it was sent, including fields that this package does not know.
@@ -86,6 +87,7 @@ func newInfo(f Fields) Info {
 		NextStart:       f.duration("next_start_ms"),
 		Paused:          f.duration("paused_ms"),
 		Settings:        newSettings(f),
+		Revision:        f.Int("revision"),
 		Counters: Counters{
 			GrantsImmediate: f.Int("grants_immediate"),
 			GrantsWaited:    f.Int("grants_waited"),

@@ -135,6 +135,7 @@ const (
 	one       = ":1\r\n"
 	minute    = ":60000\r\n"
 	denied    = "-NOPERM not allowed\r\n"
+	conflict  = "-CONFLICT another change came first\r\n"
 	down      = "-CLUSTERDOWN no leader\r\n"
 	uncertain = "-UNCERTAIN outcome unknown\r\n"
 )

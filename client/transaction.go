@@ -21,7 +21,7 @@ func CreateChange(name string, capacity int64, options CreateOptions) Change {
 
 // ResizeChange returns the change that [Client.Resize] makes.
 func ResizeChange(name string, capacity int64, settings Settings) Change {
-	return Change{settings.appendTo("SEM.RESIZE", name, capacity)}
+	return Change{resizeArgs(name, capacity, settings)}
 }
 
 // GroupChange returns the change that [Client.SetGroup] makes.

@@ -68,6 +68,7 @@ func formatInfo(info client.Info) string {
 		settingRow("idle timeout", info.Settings.Idle, "none"),
 	)
 	rows = append(rows, schedulingRows(info)...)
+	rows = append(rows, row{"revision", info.Revision})
 	rows = append(rows, counterRows(info.Counters)...)
 	return formatTable(rows...)
 }
