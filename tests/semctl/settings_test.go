@@ -114,9 +114,9 @@ func TestApplyInRedisMode(t *testing.T) {
 
 func TestApplyThatStopsHalfwayPrintsWhatItHasChanged(t *testing.T) {
 	t.Parallel()
-	s := start(t, "--max-semaphores", "2")
-	const file = "semaphores:\n- {name: a, capacity: 1}\n- {name: b, capacity: 1}\n- {name: jobs, capacity: 5}"
+	s := start(t, "--max-semaphores", "1")
+	const file = "semaphores:\n- {name: b, capacity: 1}\n- {name: jobs, capacity: 5}"
 
-	applyFile(t, s.Addr, file).wantExit(1).awaitOutput(`\Acreate a\n  capacity: 1\nupdate jobs\n  capacity: 1 -> 5\n` +
-		`semctl: stdin: line 3: semaphore "b": ERR .*--max-semaphores is 2; only the printed changes were made`)
+	applyFile(t, s.Addr, file).wantExit(1).awaitOutput(`\Aupdate jobs\n  capacity: 1 -> 5\n` +
+		`semctl: stdin: line 2: semaphore "b": ERR .*--max-semaphores is 1; only the printed changes were made`)
 }

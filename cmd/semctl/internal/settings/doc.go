@@ -4,6 +4,6 @@
 //
 //	read.go     reads semaphores and their group overrides
 //	diff.go     compares two entries
-//	plan.go     turns the differences into commands, has the server validate them all, and then commits them
+//	plan.go     turns the differences into commands, has the server validate them all, and then sends them
 //	convert.go  converts between the types of packages client and semaphore
 package settings

@@ -1,14 +1,18 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/semfile"
-	"github.com/semserver/semserver/semaphore"
 )
+
+// concurrentUpdates is how many semaphores Apply changes at a time. Their commands share the server's writes to disk.
+const concurrentUpdates = 128
 
 // Plan is what it takes to make a server match a file.
 type Plan struct {
@@ -45,14 +49,28 @@ func (s *Server) Plan(ctx context.Context, entries []semfile.Entry) (*Plan, erro
 		plan.add(stored[i], want)
 	}
 
-	for batch := range plan.batches {
-		for _, steps := range batch.transactions() {
-			if err := steps.run(ctx, s.client.Validate); err != nil {
-				return nil, err
-			}
-		}
+	if err := plan.validate(ctx); err != nil {
+		return nil, err
 	}
 	return plan, nil
+}
+
+func (p *Plan) validate(ctx context.Context) error {
+	var changes []client.Change
+	var steps []step
+	for _, update := range p.Updates {
+		for _, s := range update.steps() {
+			changes = append(changes, s.change)
+			steps = append(steps, s)
+		}
+	}
+
+	err := p.server.client.Validate(ctx, changes...)
+	if rejected, ok := errors.AsType[*client.ChangeError](err); ok {
+		s := steps[rejected.Index]
+		return blame(s.position, s.name, err)
+	}
+	return err
 }
 
 func (p *Plan) add(before *Semaphore, want semfile.Entry) {
@@ -79,104 +97,103 @@ func (u Update) minToken() int64 {
 	return u.want.MinToken
 }
 
-// otherSteps is the most steps that an update has besides those for its groups.
-const otherSteps = 3
-
-// maxSteps is an upper bound for the length of steps.
-func (u Update) maxSteps() int { return otherSteps + len(u.Groups) }
-
 // steps returns the commands of the update. Each of them is idempotent.
-func (u Update) steps() transaction {
-	var steps transaction
-	add := func(position semfile.Position, change client.Change) {
-		steps = append(steps, step{change: change, name: u.Name, position: position})
-	}
-	capacity := u.want.Capacity.Value
+//
+// They do not run in a transaction, because only its first command could name a revision. A late copy of the others would
+// undo later changes. So the semaphore grants permits between the steps, and can stay as it is after any of them. Their
+// order makes that safe: each limit goes straight from its old to its new value, and the capacity is the lower of the two
+// while the groups change.
+func (u Update) steps() []step {
 	settings := allSettings(u.want.Settings)
+	capacity := u.want.Capacity.Value
 
-	// Each command serves the waiters, even inside a transaction. Between the commands, the semaphore could therefore
-	// grant what neither the old nor the new settings allow. The capacity 0 prevents that, and keeps the queue.
-	// A semaphore that is in use gets it only within one transaction, so that no client sees it, and no failure leaves
-	// it behind.
-	isAtomic := u.maxSteps() <= client.MaxChanges
-	holdsBack := len(u.Groups) > 0 && len(u.Values) > 0 && (u.Created || isAtomic)
-	firstCapacity := capacity
-	if holdsBack {
-		firstCapacity = 0
+	interimCapacity := capacity
+	switch {
+	case len(u.Groups) == 0:
+		// One command makes the whole change.
+	case u.Created:
+		interimCapacity = 0
+	default:
+		interimCapacity = min(capacity, u.before.Capacity.Value)
 	}
+
+	var steps []step
 
 	// Only SEM.CREATE raises the token floor. IFABSENT also covers a client that has just created the semaphore.
 	if u.Created || u.minToken() > 0 {
 		options := client.CreateOptions{Settings: settings, MinToken: u.minToken(), IfAbsent: true}
-		add(u.want.Position, client.CreateChange(u.Name, firstCapacity, options))
+		steps = append(steps, u.createStep(interimCapacity, options))
 	}
-	if holdsBack && !u.Created {
-		// With the old overrides, the new GROUPLIMIT could reject a waiter that fits both before and after the update.
-		// So it is at its maximum until the last step. If it were off, that step could need memory and fail.
-		interim := settings
-		if *settings.GroupLimit > 0 {
-			interim.GroupLimit = new(int64(semaphore.MaxCapacity))
-		}
-		add(u.want.Position, client.ResizeChange(u.Name, 0, interim))
-	}
+
+	// A group gets its own limit before GROUPLIMIT changes, and loses it afterwards. Otherwise it would inherit a value that
+	// is meant for other groups, which could reject a waiter that fits both before and after the update.
+	var ownLimit []step
+	var inheritedLimit []step
 	for _, g := range u.Groups {
-		add(g.To.Position, client.GroupChange(u.Name, g.To.Name, exactOverride(g.To)))
+		if g.To.Limit.Set {
+			ownLimit = append(ownLimit, u.groupStep(g.To))
+		} else {
+			inheritedLimit = append(inheritedLimit, u.groupStep(g.To))
+		}
 	}
+
+	shrinks := !u.Created && interimCapacity < u.before.Capacity.Value
+	if shrinks && len(ownLimit) > 0 {
+		steps = append(steps, u.resizeStep(interimCapacity, client.Settings{}))
+	}
+	steps = append(steps, ownLimit...)
 
 	// This step is needed even if only groups change, because SEM.GROUP removes the IDLE of an implicit semaphore.
-	add(u.want.Position, client.ResizeChange(u.Name, capacity, settings))
+	steps = append(steps, u.resizeStep(interimCapacity, settings))
+
+	steps = append(steps, inheritedLimit...)
+	if interimCapacity < capacity {
+		steps = append(steps, u.resizeStep(capacity, client.Settings{}))
+	}
 	return steps
-}
-
-// batch is a series of updates that fit into one transaction, or a single update that needs several.
-type batch []Update
-
-// batches is an iter.Seq that divides the updates into batches.
-func (p *Plan) batches(yield func(batch) bool) {
-	for rest := p.Updates; len(rest) > 0; {
-		n := 1
-		size := rest[0].maxSteps()
-		for n < len(rest) && size+rest[n].maxSteps() <= client.MaxChanges {
-			size += rest[n].maxSteps()
-			n++
-		}
-
-		if !yield(rest[:n]) {
-			return
-		}
-		rest = rest[n:]
-	}
-}
-
-func (b batch) transactions() []transaction {
-	var steps transaction
-	for _, update := range b {
-		steps = append(steps, update.steps()...)
-	}
-	return slices.Collect(slices.Chunk(steps, client.MaxChanges))
 }
 
 // step is a command with the place in the file that it comes from.
 type step struct {
-	change   client.Change
 	name     string // of the semaphore
 	position semfile.Position
+	change   client.Change                                     // the command, for Client.Validate
+	run      func(ctx context.Context, c *client.Client) error // sends the same command
 }
 
-type transaction []step
-
-// run passes the changes to Client.Validate or Client.Commit.
-func (t transaction) run(ctx context.Context, send func(context.Context, ...client.Change) error) error {
-	changes := make([]client.Change, len(t))
-	for i, s := range t {
-		changes[i] = s.change
+func (u Update) createStep(capacity int64, options client.CreateOptions) step {
+	return step{
+		name:     u.Name,
+		position: u.want.Position,
+		change:   client.CreateChange(u.Name, capacity, options),
+		run: func(ctx context.Context, c *client.Client) error {
+			return c.Create(ctx, u.Name, capacity, options)
+		},
 	}
+}
 
-	err := send(ctx, changes...)
-	if rejected, ok := errors.AsType[*client.ChangeError](err); ok {
-		return blame(t[rejected.Index].position, t[rejected.Index].name, err)
+func (u Update) resizeStep(capacity int64, settings client.Settings) step {
+	return step{
+		name:     u.Name,
+		position: u.want.Position,
+		change:   client.ResizeChange(u.Name, capacity, settings),
+		run: func(ctx context.Context, c *client.Client) error {
+			_, err := c.Resize(ctx, u.Name, capacity, settings)
+			return err
+		},
 	}
-	return err
+}
+
+func (u Update) groupStep(g semfile.Group) step {
+	override := exactOverride(g)
+	return step{
+		name:     u.Name,
+		position: g.Position,
+		change:   client.GroupChange(u.Name, g.Name, override),
+		run: func(ctx context.Context, c *client.Client) error {
+			return c.SetGroup(ctx, u.Name, g.Name, override)
+		},
+	}
 }
 
 // blame adds a place in the file to the error of a request for a semaphore, unless no server has answered.
@@ -193,91 +210,85 @@ func isUnanswered(err error) bool {
 	return errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrRejected)
 }
 
-// Apply makes the changes, and passes each to applied once the server has confirmed it. It stops after the first batch
-// with an error. applied has then seen all that was changed, apart from the semaphores in unknown, which may have been
-// changed too.
+// Apply makes the changes, and passes each to applied once the server has confirmed it, in the order of the file. It works
+// on a batch of semaphores at a time, and stops after the first batch with an error. applied has then seen all that was
+// changed, apart from the semaphores in unknown, which may have been changed too.
 //
-// When ctx ends, Apply still finishes the current batch, so that its outcome is known.
+// When ctx ends, Apply still finishes the current batch, so that no semaphore is left half changed.
 func (p *Plan) Apply(ctx context.Context, applied func(Diff) error) (unknown []string, err error) {
-	for batch := range p.batches {
+	for batch := range slices.Chunk(p.Updates, concurrentUpdates) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 
-		diffs, unknown, commitErr := p.server.commit(context.WithoutCancel(ctx), batch)
-		for _, diff := range diffs {
-			if err := applied(diff); err != nil {
-				return unknown, errors.Join(commitErr, err)
+		outcomes := make([]outcome, len(batch))
+		var updates sync.WaitGroup
+		for i, update := range batch {
+			updates.Go(func() { outcomes[i] = p.server.apply(context.WithoutCancel(ctx), update) })
+		}
+		updates.Wait()
+
+		var firstErr error
+		for i, o := range outcomes {
+			firstErr = cmp.Or(firstErr, o.err)
+			if o.unknown {
+				unknown = append(unknown, batch[i].Name)
 			}
 		}
-		if commitErr != nil {
-			return unknown, commitErr
+
+		for _, o := range outcomes {
+			if o.diff.empty() {
+				continue
+			}
+			if err := applied(o.diff); err != nil {
+				return unknown, errors.Join(firstErr, err)
+			}
+		}
+		if firstErr != nil {
+			return unknown, firstErr
 		}
 	}
 	return nil, nil
 }
 
-// commit applies a batch. It returns what has changed, even with an error.
-func (s *Server) commit(ctx context.Context, b batch) (diffs []Diff, unknown []string, err error) {
-	for i, steps := range b.transactions() {
-		err := steps.run(ctx, s.client.Commit)
+// outcome is the result of one update.
+type outcome struct {
+	diff    Diff // what has changed, even with an error
+	unknown bool // the semaphore may have changed. Invariant: implies an error and an empty diff.
+	err     error
+}
+
+// apply runs the steps of an update until one fails.
+func (s *Server) apply(ctx context.Context, u Update) outcome {
+	for i, step := range u.steps() {
+		err := blame(step.position, step.name, step.run(ctx, s.client))
 		switch {
 		case err == nil:
 			continue
 		case i == 0 && isUnanswered(err):
-			return nil, nil, err
+			return outcome{err: err}
 		case errors.Is(err, client.ErrUncertain):
-			return nil, b.names(), err
+			return outcome{unknown: true, err: err}
 		}
 
-		// A transaction has no rollback, so ask the server which of its changes were made.
-		diffs, readErr := s.changesSince(ctx, b)
-		if readErr != nil {
-			return nil, b.names(), err
-		}
-		return diffs, nil, err
+		diff, readErr := s.changesSince(ctx, u)
+		return outcome{diff: diff, unknown: readErr != nil, err: err}
 	}
-
-	for _, update := range b {
-		diffs = append(diffs, update.Diff)
-	}
-	return diffs, nil, nil
+	return outcome{diff: u.Diff}
 }
 
-// changesSince returns how the semaphores of a batch have changed since it was planned.
-func (s *Server) changesSince(ctx context.Context, b batch) ([]Diff, error) {
-	entries := make([]semfile.Entry, len(b))
-	for i, update := range b {
-		entries[i] = update.want
+// changesSince returns how the semaphore of an update has changed since that was planned.
+func (s *Server) changesSince(ctx context.Context, u Update) (Diff, error) {
+	current, err := s.read(ctx, []semfile.Entry{u.want})
+	if err != nil || current[0] == nil {
+		return Diff{}, err
 	}
-	current, err := s.read(ctx, entries)
-	if err != nil {
-		return nil, err
-	}
+	now := current[0].Entry
+	now.MinToken = min(now.MinToken, u.want.MinToken) // grants and the clock raise it too
 
-	var diffs []Diff
-	for i, update := range b {
-		if current[i] == nil {
-			continue
-		}
-		now := current[i].Entry
-		now.MinToken = min(now.MinToken, update.want.MinToken) // grants and the clock raise it too
-
-		// An override that is gone must be listed, or compare would take it to be kept.
-		for _, name := range unlisted(update.want.Groups, now.Groups) {
-			now.Groups = append(now.Groups, semfile.Group{Name: name})
-		}
-		if diff := compare(update.before, now); !diff.empty() {
-			diffs = append(diffs, diff)
-		}
+	// An override that is gone must be listed, or compare would take it to be kept.
+	for _, name := range unlisted(u.want.Groups, now.Groups) {
+		now.Groups = append(now.Groups, semfile.Group{Name: name})
 	}
-	return diffs, nil
-}
-
-func (b batch) names() []string {
-	names := make([]string, len(b))
-	for i, update := range b {
-		names[i] = update.Name
-	}
-	return names
+	return compare(u.before, now), nil
 }

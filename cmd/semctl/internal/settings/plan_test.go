@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,6 +38,13 @@ func entry(name string, capacity int64, groups ...semfile.Group) semfile.Entry {
 
 func limited(name string, limit int64) semfile.Group {
 	return semfile.Group{Name: name, Limit: semaphore.SomeInt(limit)}
+}
+
+// inheriting returns the semaphore "a", whose group "g" has no override.
+func inheriting(capacity, groupLimit int64) semfile.Entry {
+	e := entry("a", capacity, semfile.Group{Name: "g"})
+	e.Settings.GroupLimit = semaphore.SomeInt(groupLimit)
+	return e
 }
 
 func plan(t *testing.T, s *Server, entries ...semfile.Entry) *Plan {
@@ -90,7 +98,7 @@ func TestEverySettingIsSwitchedOnAndOff(t *testing.T) {
 	}
 }
 
-func TestSeveralPagesTransactionsAndConnections(t *testing.T) {
+func TestSeveralPagesBatchesAndConnections(t *testing.T) {
 	t.Parallel()
 	s := connect(t, semservertest.Start(t))
 	var entries []semfile.Entry
@@ -113,8 +121,10 @@ func TestSeveralPagesTransactionsAndConnections(t *testing.T) {
 func TestWaitersGetOnlyWhatTheNewSettingsAllow(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct{ before, after semfile.Entry }{
-		"the capacity rises and the limit falls": {entry("a", 0, limited("g", 3)), entry("a", 3, limited("g", 1))},
-		"the capacity falls and the limit rises": {entry("a", 3, limited("g", 0)), entry("a", 1, limited("g", 3))},
+		"the capacity rises and the limit falls":                   {entry("a", 0, limited("g", 3)), entry("a", 3, limited("g", 1))},
+		"the capacity falls and the limit rises":                   {entry("a", 3, limited("g", 0)), entry("a", 1, limited("g", 3))},
+		"the capacity rises and the group inherits a lower limit":  {entry("a", 0, limited("g", 3)), inheriting(3, 1)},
+		"the capacity falls and the group inherits a higher limit": {entry("a", 3, limited("g", 0)), inheriting(1, 3)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := connect(t, semservertest.Start(t))
@@ -142,8 +152,7 @@ func TestWaitersGetOnlyWhatTheNewSettingsAllow(t *testing.T) {
 func TestWaiterThatFitsBeforeAndAfterKeepsWaiting(t *testing.T) {
 	t.Parallel()
 	s := connect(t, semservertest.Start(t))
-	inherited := entry("a", 0, semfile.Group{Name: "g"})
-	inherited.Settings.GroupLimit = semaphore.SomeInt(5)
+	inherited := inheriting(0, 5)
 	overridden := entry("a", 0, limited("g", 5))
 	overridden.Settings.GroupLimit = semaphore.SomeInt(1)
 	waiters := func() int64 {
@@ -169,16 +178,44 @@ func TestWaiterThatFitsBeforeAndAfterKeepsWaiting(t *testing.T) {
 func TestNewSemaphoreGrantsNothingBeforeItsLastOverride(t *testing.T) {
 	t.Parallel()
 	s := connect(t, semservertest.Start(t))
-	want := entry("a", 5)
-	for i := range client.MaxChanges {
-		want.Groups = append(want.Groups, limited(fmt.Sprint(i), 0))
+	want := entry("a", 5, semfile.Group{Name: "weighted", Weight: semaphore.SomeInt(2)}, limited("limited", 1))
+	steps := plan(t, s, want).Updates[0].steps()
+
+	for i, step := range steps[:len(steps)-1] {
+		check(t, step.run(t.Context(), s.client))
+		if _, err := s.client.Acquire(t.Context(), "a", client.Wait(0)); !errors.Is(err, client.ErrNoPermit) {
+			t.Fatalf("after step %d: got %v, want no permit", i, err)
+		}
 	}
-	first := batch(plan(t, s, want).Updates).transactions()[0]
+}
 
-	check(t, first.run(t.Context(), s.client.Commit))
+// A late copy of any other command could undo a later change.
+func TestEveryChangeNamesARevision(t *testing.T) {
+	t.Parallel()
+	fake := testutil.Serve(t, func(args []string) string {
+		switch args[0] {
+		case "SEM.INFO":
+			return "*4\r\n+capacity\r\n:9\r\n+revision\r\n:7\r\n"
+		case "SEM.RESIZE":
+			return "*3\r\n:1\r\n:0\r\n:1\r\n"
+		default:
+			return "+OK\r\n"
+		}
+	})
+	p := plan(t, connect(t, fake.Addr()), entry("a", 1, limited("g", 1), limited("h", 1)))
+	planning := len(fake.Commands())
 
-	if _, err := s.client.Acquire(t.Context(), "a", client.Wait(0)); !errors.Is(err, client.ErrNoPermit) {
-		t.Errorf("got %v, want no permit", err)
+	_, err := p.Apply(t.Context(), func(Diff) error { return nil })
+
+	check(t, err)
+	changes := slices.DeleteFunc(fake.Commands()[planning:], func(command string) bool { return command == "SEM.INFO a" })
+	if len(changes) < 3 {
+		t.Errorf("got %q, want changes of the semaphore and of two groups", changes)
+	}
+	for _, change := range changes {
+		if !strings.HasSuffix(change, " IFREVISION 7") {
+			t.Errorf("%q names no revision", change)
+		}
 	}
 }
 
@@ -206,24 +243,29 @@ func TestInterruptedApplyReportsWhatItChanged(t *testing.T) {
 
 func TestLostOutcomeIsReportedAsUnknown(t *testing.T) {
 	t.Parallel()
-	fake := testutil.Serve(t, func(args []string) string {
-		switch args[0] {
-		case "SEM.INFO":
-			return "-NOSEM no such semaphore\r\n"
-		case "EXEC":
-			return "*1\r\n-UNCERTAIN outcome unknown\r\n"
-		default:
-			return "+OK\r\n"
-		}
-	})
-	c, err := client.New(client.Config{Addrs: []string{fake.Addr()}, RetryTimeout: time.Second})
-	check(t, err)
-	defer c.Close()
-	p := plan(t, &Server{client: c}, entry("a", 1))
+	const ok = "+OK\r\n"
+	planning := []string{"-NOSEM no such semaphore\r\n", ok, ok, ok} // for SEM.INFO, MULTI and two steps
+	for name, tt := range map[string]struct {
+		replies []string
+		want    error
+		unknown []string
+	}{
+		"a reply is lost":               {[]string{"-UNCERTAIN outcome unknown\r\n"}, client.ErrUncertain, []string{"a"}},
+		"an outage begins after a step": {[]string{ok, "-CLUSTERDOWN no leader\r\n"}, client.ErrUnavailable, []string{"a"}},
+		"an outage begins before":       {[]string{"-CLUSTERDOWN no leader\r\n"}, client.ErrUnavailable, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fake := testutil.Serve(t, testutil.Replies(slices.Concat(planning, tt.replies)...))
+			c, err := client.New(client.Config{Addrs: []string{fake.Addr()}, RetryTimeout: -1})
+			check(t, err)
+			defer c.Close()
+			p := plan(t, &Server{client: c}, entry("a", 1))
 
-	unknown, err := p.Apply(t.Context(), func(Diff) error { return errors.New("reported as applied") })
+			unknown, err := p.Apply(t.Context(), func(Diff) error { return errors.New("reported as applied") })
 
-	if !errors.Is(err, client.ErrUncertain) || !slices.Equal(unknown, []string{"a"}) {
-		t.Errorf("got %v, and the unknown semaphores %q", err, unknown)
+			if !errors.Is(err, tt.want) || !slices.Equal(unknown, tt.unknown) {
+				t.Errorf("got %v, and the unknown semaphores %q", err, unknown)
+			}
+		})
 	}
 }

@@ -2,11 +2,12 @@ package client
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/semservertest"
 )
 
@@ -18,25 +19,21 @@ func wantRejectedChange(t *testing.T, err error, index int, code string) {
 	}
 }
 
-func TestTransaction(t *testing.T) {
+func TestValidate(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	c := connect(t, semservertest.Start(t))
 	create := CreateChange("new", 1, CreateOptions{})
 	invalid := ResizeChange("new", 1, Settings{Lease: new(1000 * time.Hour)})
+	many := slices.Repeat([]Change{create}, semaphore.MaxBatch+1)
 
-	wantErr(t, c.Validate(ctx, create), nil)
+	wantErr(t, c.Validate(ctx, many...), nil)
 	wantRejectedChange(t, c.Validate(ctx, create, invalid), 1, "ERR")
-	wantRejectedChange(t, c.Commit(ctx, create, invalid), 1, "ERR")
-	wantErr(t, c.Commit(ctx, create, Change{}), ErrInvalid)
+	wantRejectedChange(t, c.Validate(ctx, append(many, invalid)...), len(many), "ERR")
+	wantErr(t, c.Validate(ctx, create, Change{}), ErrInvalid)
+
 	_, err := c.Info(ctx, "new")
 	wantErr(t, err, ErrNoSemaphore)
-
-	err = c.Commit(ctx, create, GroupChange("missing", "g", GroupOverride{Reset: true}), ResizeChange("new", 2, Settings{}))
-	wantRejectedChange(t, err, 1, "NOSEM")
-	info, err := c.Info(ctx, "new")
-	wantErr(t, err, nil)
-	wantEqual(t, "capacity", info.Capacity, 2)
 }
 
 func TestValidateSendsNoChangeIfMultiIsDenied(t *testing.T) {
@@ -49,19 +46,12 @@ func TestValidateSendsNoChangeIfMultiIsDenied(t *testing.T) {
 	wantEqual(t, "commands", strings.Join(s.Commands(), ", "), "MULTI")
 }
 
-func TestOutageDuringCommit(t *testing.T) {
+func TestValidateRetriesAfterATemporaryError(t *testing.T) {
 	t.Parallel()
-	for firstReply, want := range map[string]error{down: ErrUnavailable, uncertain: ErrUncertain, "+OK\r\n": ErrUncertain} {
-		s := testutil.Serve(t, func(args []string) string {
-			if args[0] == "EXEC" {
-				return "*2\r\n" + firstReply + down
-			}
-			return "+OK\r\n"
-		})
-		c := open(t, Config{Addrs: []string{s.Addr()}, RetryTimeout: 50 * time.Millisecond})
+	s := scripted(t, "+OK\r\n", down, "+OK\r\n", "+QUEUED\r\n")
 
-		err := c.Commit(t.Context(), CreateChange("a", 1, CreateOptions{}), CreateChange("b", 1, CreateOptions{}))
+	err := connect(t, s.Addr()).Validate(t.Context(), CreateChange("new", 1, CreateOptions{}))
 
-		wantErr(t, err, want)
-	}
+	wantErr(t, err, nil)
+	wantCommands(t, s, "MULTI", "SEM.CREATE new 1", "MULTI", "SEM.CREATE new 1")
 }
