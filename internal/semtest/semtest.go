@@ -30,8 +30,8 @@ func RunWithin(t *testing.T, bounds Bounds, open func(t *testing.T) semaphore.Ba
 	for _, c := range slices.Concat(serialCases(), detachCases()) {
 		t.Run(c.name, func(t *testing.T) { c.run(newSem(t)) })
 	}
-	// The naive backend, which tests the other cases, has neither rates nor revisions.
-	for _, c := range slices.Concat(parallelCases(), rateCases(), revisionCases()) {
+	// The naive backend, which tests the other cases, lacks the rules of these.
+	for _, c := range slices.Concat(parallelCases(), rateCases(), revisionCases(), changedSettingsCases()) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			c.run(newSem(t))

@@ -127,3 +127,35 @@ func resizeChangesSettingsForLaterGrants(s *sem) {
 	equal(s, "settings of a resize without any", s.resize(4), semaphore.Usage{Capacity: 4, InUse: 2, Available: 2})
 	equal(s, "settings", s.info().Settings, r.Settings)
 }
+
+// changedSettingsCases cover what a change of settings means for the grants that exist.
+func changedSettingsCases() []testCase {
+	return []testCase{
+		{"NewQuarantineCoversOlderGrants", newQuarantineCoversOlderGrants},
+		{"RemovedQuarantineFreesOlderGrants", removedQuarantineFreesOlderGrants},
+	}
+}
+
+// grantAndResize gives the holder "a" a short lease, and changes the settings before that can end.
+func (s *sem) grantAndResize(settings semaphore.Settings) {
+	s.Helper()
+	acquire := s.request(semaphore.Acquire{Holder: "a", Lease: 100 * time.Millisecond})
+	replies := s.backend.Do([]semaphore.Request{acquire, semaphore.Resize{Key: s.key, Capacity: 1, Settings: settings}})
+	s.wantGrant(replies[0], acquire)
+	equal(s, "error of the resize", replies[1].Err, nil)
+}
+
+func newQuarantineCoversOlderGrants(s *sem) {
+	s.create(1)
+	s.grantAndResize(semaphore.Settings{Quarantine: semaphore.Some(long)})
+	s.sleep(200 * time.Millisecond)
+	s.wantNoPermit(semaphore.Acquire{Holder: "b"})
+	equal(s, "quarantined", s.info().Quarantined, 1)
+}
+
+func removedQuarantineFreesOlderGrants(s *sem) {
+	s.create(1, semaphore.Settings{Quarantine: semaphore.Some(long)})
+	s.grantAndResize(semaphore.Settings{Quarantine: semaphore.Some(0)})
+	s.sleep(200 * time.Millisecond)
+	s.grant(semaphore.Acquire{Holder: "b"})
+}

@@ -7,9 +7,11 @@
 --   \0semserver:+1:worker           its first extra permit, if it has acquired several
 --   \0semserver:q1800000000000001   the grant with this token, in quarantine; its holder can acquire again
 --
--- Keys.leases is a ZSET of the grants that will go into quarantine, scored by the end of their lease. Other grants
--- need no entry, because their score in Keys.holders is the end of their lease.
+-- The score of a grant includes the QUARANTINE that was set when its lease started, so that raw clients do not take its
+-- permits too early. Keys.leases is a ZSET of those grants, scored by the end of their lease. Other grants need no
+-- entry, because their score in Keys.holders is the end of their lease.
 --
+-- Invariant: if Sem.has_leases is 0, Keys.leases is empty.
 -- Invariant: Sem.grant_count, granted_permits, extra_permits and quarantined_permits are sums over the records in
 -- Keys.grants, stale ones included. During a rebuild, they include only the records that Grants.recount has seen.
 
@@ -70,6 +72,7 @@ end
 function Grants.write_optional_parts(member, terms)
   if terms.expires_at ~= terms.score then
     Keys.write('ZADD', Keys.leases, Util.decimal(terms.expires_at), member)
+    Sem.has_leases = 1
   end
   if terms.permits == 1 then
     return 0
@@ -142,14 +145,15 @@ function Grants.revoke(grant)
   Grants.remove(grant)
 end
 
--- quarantine renames a grant whose lease has ended. It keeps its permits and slots until its score passes.
-local function quarantine(grant)
+-- quarantine renames a grant whose lease has ended. It keeps its permits and slots until free_at.
+local function quarantine(grant, free_at)
   erase(grant)
   Grants.add_to_totals(grant, -1)
 
   grant.member = QUARANTINE_PREFIX .. Util.decimal(grant.token)
   grant.origin = Record.QUARANTINED
-  grant.expires_at = grant.score
+  grant.expires_at = free_at
+  grant.score = free_at
 
   Grants.add_to_totals(grant, 1)
   Grants.write(grant)
@@ -163,13 +167,19 @@ function Grants.expire(grant)
     Reply.add_expiry(grant, false)
   end
 
-  local used_until = math.min(Call.now, grant.score)
+  -- The current QUARANTINE applies. The score may include another, because a resize does not visit the grants.
+  local free_at = grant.expires_at
+  if grant.origin ~= Record.QUARANTINED and grant.origin ~= Record.RAW then
+    free_at = free_at + Sem.quarantine_ms
+  end
+
+  local used_until = math.min(Call.now, free_at)
   Sem.last_used_at = math.max(Sem.last_used_at, used_until)
 
-  if grant.score < Call.now then
+  if free_at < Call.now then
     Grants.remove(grant)
   else
-    quarantine(grant)
+    quarantine(grant, free_at)
   end
 end
 

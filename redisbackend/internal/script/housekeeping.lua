@@ -56,6 +56,7 @@ end
 -- audit has the checks that are too expensive for every call.
 local function audit()
   Sem.last_audit_at = Call.now
+  Sem.has_leases = redis.call('ZCARD', Keys.leases) > 0 and 1 or 0
   Lifecycle.register()
   Repair.rebuild_if_damaged()
 
@@ -64,12 +65,10 @@ local function audit()
   end
 end
 
-local function expire_grants(audit_is_due)
+local function expire_grants()
   local free_before = Permits.free
   Grants.expire_due(Keys.holders)
-
-  -- Without QUARANTINE, Keys.leases is empty, except for grants from before a resize turned it off.
-  if Sem.quarantine_ms > 0 or audit_is_due then
+  if Sem.has_leases == 1 then
     Grants.expire_due(Keys.leases)
   end
   Housekeeping.reclaimed = Permits.free - free_before
@@ -91,7 +90,7 @@ function Housekeeping.run()
   -- Grants.find expires the grants that an operation touches. The others can wait while enough permits are free.
   local permits_are_needed = Sem.queued > 0 or not Permits.fit(Call.header.demand)
   if Permits.held > 0 and (audit_is_due or permits_are_needed) then
-    expire_grants(audit_is_due)
+    expire_grants()
   end
 
   if Sem.sweep_from > 0 or Sem.rebuilding == 1 then

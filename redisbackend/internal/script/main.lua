@@ -173,10 +173,19 @@ local function report_schedule(timer_ms)
   local left_a_permit = Queue.left_to_raw_clients > 0 and Permits.free > 0
   if left_a_permit then
     Reply.fields.next_call_ms = 0
-  elseif first_score then
-    -- A permit is held up to and including the millisecond of its score.
-    Reply.fields.next_call_ms = Call.remaining(tonumber(first_score) + 1)
+    return
   end
+  if not first_score then
+    return
+  end
+
+  -- If QUARANTINE was lowered, a permit can become free before its score.
+  local due_at = tonumber(first_score)
+  if Sem.has_leases == 1 then
+    local first_lease_end = redis.call('ZRANGE', Keys.leases, '0', '0', 'WITHSCORES')[2]
+    due_at = math.min(due_at, tonumber(first_lease_end) or due_at)
+  end
+  Reply.fields.next_call_ms = Call.remaining(due_at + 1) -- a permit is held up to and including that millisecond
 end
 
 -- may_have_lost_waiters reports whether the caller has to queue its waiters again. last_number is the caller's last

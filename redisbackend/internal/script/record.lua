@@ -1,7 +1,7 @@
 -- record.lua defines a grant, and its record in Keys.grants. A grant is a table with these fields:
 --
 --   member      its name in Keys.holders and Keys.grants
---   score       when its permits become free: expires_at plus the quarantine
+--   score       when raw clients may take its permits: expires_at plus the quarantine
 --   expires_at  the end of the lease
 --   lease_ms    the length of the lease, which a renewal repeats
 --   granted_at

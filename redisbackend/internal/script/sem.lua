@@ -91,6 +91,7 @@ local FIELDS = {
   'granted_permits',     -- permits of these grants; raw holders are not counted
   'extra_permits',       -- permits of live grants beyond their first
   'quarantined_permits',
+  'has_leases',          -- 1 if Keys.leases may have members
   'holders_lost',        -- 1 if Keys.holders may have been deleted
   'sweep_from',          -- where the search for stale records continues; 0: nothing to do
   'rebuilding',          -- 1 while the totals and the free slots are incomplete
