@@ -15,7 +15,13 @@ func (s *State) acquire(req *semaphore.Acquire, templateID uint64) semaphore.Rep
 	if sem == nil {
 		return s.createAndAcquire(req, templateID)
 	}
-	if g := sem.grants.find(req.Holder); g != nil {
+
+	g := sem.grants.find(req.Holder)
+	if g != nil && req.NewToken && sem.rec.isPastMaxHold(g, s.now) {
+		s.expireNow(sem, g) // as in a renewal; the request then takes its place in the queue like any other
+		g = nil
+	}
+	if g != nil {
 		return s.reacquire(sem, g, req)
 	}
 	if w := sem.waiter(req.Holder); w != nil {
@@ -203,7 +209,8 @@ func (s *State) reacquire(sem *semState, g *grant, req *semaphore.Acquire) semap
 	return semaphore.Reply{Value: replayed}
 }
 
-// reissue replaces a grant by one with the same slots and cost, a new token and a new lease. It counts as a renewal.
+// reissue replaces a grant by one with the same slots, cost and age, a new token and a new lease. It counts as a
+// renewal.
 func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semaphore.Reply {
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
@@ -218,13 +225,12 @@ func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semap
 	g.setSlots(old.slots())
 	g.ticket = s.ticket
 	g.origin = originReissue
+	g.granted = old.granted // or a holder could evade MAXHOLD
 	s.startLease(sem, g, s.leaseFor(sem, req))
 	s.addGrant(sem, g)
 	s.schedule(sem)
 
-	rec := s.mutable(sem)
-	rec.counters.renewals++
-	rec.counters.heldTotal += s.now.sub(old.granted)
+	s.mutable(sem).counters.renewals++
 	s.stats.Renewed++
 	return semaphore.Reply{Value: s.describe(g, s.ticket)}
 }

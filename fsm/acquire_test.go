@@ -30,8 +30,8 @@ func TestFreshFencesTheOldProcessOff(t *testing.T) {
 	q := acquire("a", 2, ms(800), 0)
 	q.NewToken = true
 	fresh := n.grant(n.at(500, q))
-	if fresh.Replayed || fresh.Token <= first.Token || fresh.Lease != ms(800) || fresh.Slots[0] != first.Slots[0] {
-		t.Errorf("got %+v after %+v, want a new token and lease on the same slots", fresh, first)
+	if fresh.Replayed || fresh.Token <= first.Token || fresh.Lease != ms(500) || fresh.Slots[0] != first.Slots[0] {
+		t.Errorf("got %+v after %+v, want a new token on the same slots, until MAXHOLD", fresh, first)
 	}
 	wantNumber(t, n.at(500, semaphore.Check{Key: "k", Holder: "a", Token: first.Token}), 0)
 	wantNumber(t, n.at(500, semaphore.Renew{Key: "k", Holder: "a", Token: first.Token}), 0)

@@ -62,6 +62,7 @@ func (s *State) issue(sem *semState, g *grant, permits, lease int64) {
 	s.countMemory(sem, sem.slots.sizeOfGaps()-gapsBefore)
 	s.steps -= len(g.slots()) / itemsPerStep
 
+	g.granted = s.now
 	s.startLease(sem, g, lease)
 	s.addGrant(sem, g)
 	s.stats.Granted++
@@ -75,7 +76,6 @@ func (s *State) startLease(sem *semState, g *grant, length int64) {
 	s.mutable(sem).lastToken = s.lastToken
 	g.token = s.lastToken
 
-	g.granted = s.now
 	g.length = length
 	g.end = sem.rec.leaseEnd(g.granted, s.now, length)
 }

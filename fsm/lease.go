@@ -26,6 +26,10 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 	if g == nil {
 		return no()
 	}
+	if sem.rec.isPastMaxHold(g, s.now) {
+		s.expireNow(sem, g)
+		return no()
+	}
 
 	length := g.length
 	if req.Lease != 0 {
@@ -33,15 +37,6 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 	}
 	length = sem.rec.capLease(length) // MAXLEASE may have been lowered since the grant
 	end := sem.rec.leaseEnd(g.granted, s.now, length)
-
-	if end <= s.now {
-		// MAXHOLD was lowered, and the grant is already older than that. The reply 0 tells the holder that it has no
-		// permits, so the lease must expire now.
-		s.updateGrant(sem, g, func(g *grant) { g.end = s.now })
-		s.endGrant(sem, sem.grants.find(req.Holder)) // updateGrant may have replaced g
-		s.grantWaiters(sem)
-		return no()
-	}
 
 	s.updateGrant(sem, g, func(g *grant) {
 		markDelivered(g)
@@ -56,6 +51,16 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 		return semaphore.Reply{}
 	}
 	return semaphore.Reply{Value: remainingMillis(end, s.now)}
+}
+
+// isPastMaxHold reports whether a grant is too old for another lease. That happens only after MAXHOLD was lowered.
+func (r *record) isPastMaxHold(g *grant, now Time) bool { return r.holdEnd(g.granted) <= now }
+
+// expireNow ends a lease early, and passes its permits on.
+func (s *State) expireNow(sem *semState, g *grant) {
+	s.updateGrant(sem, g, func(g *grant) { g.end = s.now })
+	s.endGrant(sem, sem.grants.find(g.holder())) // updateGrant may have replaced g
+	s.grantWaiters(sem)
 }
 
 // leaseMicros converts a requested lease to microseconds or persist. 0 stays 0, and means that the request named no
@@ -108,13 +113,17 @@ func (r *record) capLease(length int64) int64 {
 	return length
 }
 
-// leaseEnd returns the end of a lease that starts now. MAXHOLD counts from the time of the grant.
-func (r *record) leaseEnd(granted, now Time, length int64) Time {
-	end := now.add(length)
+// holdEnd returns when a grant reaches MAXHOLD, or never.
+func (r *record) holdEnd(granted Time) Time {
 	if maxHold := micros(r.settings.Value().MaxHold.Value); maxHold > 0 {
-		return min(end, granted.add(maxHold))
+		return granted.add(maxHold)
 	}
-	return end
+	return never
+}
+
+// leaseEnd returns the end of a lease that starts now.
+func (r *record) leaseEnd(granted, now Time, length int64) Time {
+	return min(now.add(length), r.holdEnd(granted))
 }
 
 // remaining returns the time until a lease ends, or semaphore.Persist.

@@ -260,7 +260,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	if s == nil {
 		return m.firstUse(t, q)
 	}
-	if g := s.grant(q.Holder); g != nil {
+	if g := s.grant(q.Holder); g != nil && (!q.NewToken || !m.endsAtMaxHold(s, g)) {
 		return m.reacquire(t, s, g, q)
 	}
 	if w := s.waiter(q.Holder); w != nil {
@@ -337,7 +337,6 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 		return code(semaphore.CodeOOM)
 	}
 	s.counters.Renewals++
-	s.counters.HeldTotal += time.Duration(m.now-g.granted) * time.Microsecond
 	s.grants = append(without(s.grants, g), g)
 	g.owner = q.Owner
 	g.label, g.ticket, g.revokeAt, g.fresh = q.Label, t, 0, true
@@ -370,6 +369,17 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 	return semaphore.Reply{Value: Queued{}}
 }
 
+// endsAtMaxHold expires a grant that is older than MAXHOLD, and reports whether it did.
+func (m *model) endsAtMaxHold(s *modelSem, g *modelGrant) bool {
+	if !s.set.MaxHold.Set || m.now < g.granted+us(s.set.MaxHold.Value) {
+		return false
+	}
+	g.end = m.now
+	m.expire(s, g)
+	m.serve(s)
+	return true
+}
+
 func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 	if s.forbidden(q.Lease) {
 		return code(semaphore.CodeInvalid)
@@ -378,10 +388,7 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 	if g == nil || q.Token != 0 && g.token != q.Token {
 		return number(0)
 	}
-	if s.set.MaxHold.Set && g.granted+us(s.set.MaxHold.Value) <= m.now {
-		g.end = m.now
-		m.expire(s, g)
-		m.serve(s)
+	if m.endsAtMaxHold(s, g) {
 		return number(0)
 	}
 	length := askedLease(q.Lease)

@@ -272,6 +272,7 @@ func (m *model) issue(s *modelSem, g *modelGrant, permits, length int64) {
 			g.slots = append(g.slots, slot)
 		}
 	}
+	g.granted = m.now
 	m.startLease(s, g, length)
 	s.grants = append(s.grants, g)
 	s.group(g.group).taken += permits
@@ -283,7 +284,7 @@ func (m *model) startLease(s *modelSem, g *modelGrant, length int64) {
 		m.lastToken = m.wall
 	}
 	s.lastToken = m.lastToken
-	g.token, g.granted = m.lastToken, m.now
+	g.token = m.lastToken
 	m.setLease(s, g, length)
 }
 

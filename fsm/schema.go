@@ -350,7 +350,7 @@ type storedGrant struct {
 	text string `msg:"t"`
 	// Invariant: tokens increase in the order of the grants, across all semaphores.
 	token int64 `msg:"1"`
-	// granted is the time of the grant, from which MAXHOLD counts.
+	// granted is the time of the grant, from which MAXHOLD counts. A reissue keeps it.
 	granted Time `msg:"2"`
 	// end is the end of the lease, or never.
 	end Time `msg:"3"`

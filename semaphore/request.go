@@ -46,7 +46,7 @@ type Acquire struct {
 	Template *Template `msg:"-"`
 
 	Label    string // shown in listings: the client's LABEL, or its name and address
-	NewToken bool   // reissue an existing grant with a new token and lease (FRESH)
+	NewToken bool   // reissue an existing grant with a new token and lease, but the same age (FRESH)
 	// Owner distinguishes a retry from the request of another process that uses the same Holder.
 	//
 	// A wait or grant stores the Owner of the request that created it, or that last replaced it. No reply reveals the

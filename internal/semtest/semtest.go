@@ -31,7 +31,7 @@ func RunWithin(t *testing.T, bounds Bounds, open func(t *testing.T) semaphore.Ba
 		t.Run(c.name, func(t *testing.T) { c.run(newSem(t)) })
 	}
 	// The naive backend, which tests the other cases, lacks the rules of these.
-	for _, c := range slices.Concat(parallelCases(), rateCases(), revisionCases(), changedSettingsCases()) {
+	for _, c := range slices.Concat(parallelCases(), rateCases(), revisionCases(), oldGrantCases()) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			c.run(newSem(t))

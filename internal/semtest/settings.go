@@ -1,8 +1,10 @@
 package semtest
 
 import (
+	"fmt"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -128,12 +130,47 @@ func resizeChangesSettingsForLaterGrants(s *sem) {
 	equal(s, "settings", s.info().Settings, r.Settings)
 }
 
-// changedSettingsCases cover what a change of settings means for the grants that exist.
-func changedSettingsCases() []testCase {
+// oldGrantCases cover what the settings mean for a grant that is reissued, or that is older than they are.
+func oldGrantCases() []testCase {
 	return []testCase{
+		{"FreshDoesNotEvadeMaxHold", freshDoesNotEvadeMaxHold},
+		{"FreshEndsAGrantPastALowerMaxHold", freshEndsAGrantPastALowerMaxHold},
 		{"NewQuarantineCoversOlderGrants", newQuarantineCoversOlderGrants},
 		{"RemovedQuarantineFreesOlderGrants", removedQuarantineFreesOlderGrants},
 	}
+}
+
+func freshDoesNotEvadeMaxHold(s *sem) {
+	const hold = time.Second
+	s.create(1, semaphore.Settings{MaxHold: semaphore.Some(hold)})
+	began := time.Now()
+	s.grant(semaphore.Acquire{Holder: "a"})
+	b := s.waitUnlessFree(semaphore.Acquire{Holder: "b"})
+
+	testutil.Await(s, func() error {
+		reply := s.do(s.request(semaphore.Acquire{Holder: "a", NewToken: true}))
+		if g, granted := reply.Value.(*semaphore.Grant); granted && g.Reissued {
+			return fmt.Errorf("a still holds after %v", time.Since(began))
+		}
+		return nil
+	})
+	b.granted()
+	s.notBefore(began, hold)
+}
+
+func freshEndsAGrantPastALowerMaxHold(s *sem) {
+	s.create(1)
+	s.grant(semaphore.Acquire{Holder: "a", Lease: long})
+	b := s.wait(semaphore.Acquire{Holder: "b"})
+	s.sleep(600 * time.Millisecond)
+
+	// b's grant may reach the low MAXHOLD at any time, so one batch does everything.
+	replies := s.backend.Do([]semaphore.Request{
+		semaphore.Resize{Key: s.key, Capacity: 1, Settings: semaphore.Settings{MaxHold: semaphore.Some(500 * time.Millisecond)}},
+		s.request(semaphore.Acquire{Holder: "a", NewToken: true}),
+	})
+	equal(s, "reply to FRESH", replies[1], semaphore.Reply{})
+	b.granted()
 }
 
 // grantAndResize gives the holder "a" a short lease, and changes the settings before that can end.

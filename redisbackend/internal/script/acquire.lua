@@ -49,7 +49,7 @@ local function create_semaphore(request, config)
     or Lifecycle.create(config)
 end
 
--- reissue gives a grant a new token and a new lease.
+-- reissue gives a grant a new token and a new lease. It keeps its age, or a holder could evade MAXHOLD.
 local function reissue(grant, request)
   if grant.origin == Record.RAW then
     -- A raw holder has a permit, but no record and no slot. Turn it into a regular grant, and count it as a new one.
@@ -62,11 +62,9 @@ local function reissue(grant, request)
     grant.origin = Record.REISSUED
     grant.ticket = request.ticket
     Sem.renewals = Sem.renewals + 1
-    Sem.held_ms_total = Sem.held_ms_total + Call.now - grant.granted_at
   end
 
   grant.token = Issuer.take_tokens(1)
-  grant.granted_at = Call.now
   grant.label = request.label
   grant.owner = request.owner
   Leases.restart(grant, request.lease_ms)
@@ -320,6 +318,12 @@ function Acquire.acquire(request)
   request.ticket, request.label, request.owner = Record.decode_requester(Call.requesters[request.index])
 
   local grant = Grants.find(request.member, 0)
+  if grant and request.fresh and Leases.is_past_max_hold(grant) then
+    -- As in a renewal. The request then takes its place in the queue like any other.
+    Leases.expire_now(grant)
+    Queue.serve()
+    grant = nil
+  end
   if grant then
     return acquire_again(grant, request)
   end

@@ -34,14 +34,13 @@ function Holding.renew(request)
   if not grant then
     return 'number', 0
   end
-
-  grant.ticket = 0 -- a client has the grant, so it must not be revoked
-  Leases.restart(grant, request.lease_ms > 0 and request.lease_ms or grant.lease_ms)
-  if grant.expires_at < Call.now then
-    Grants.expire(grant) -- MAXHOLD was lowered, and has passed
+  if Leases.is_past_max_hold(grant) then
+    Leases.expire_now(grant)
     return 'number', 0
   end
 
+  grant.ticket = 0 -- a client has the grant, so it must not be revoked
+  Leases.restart(grant, request.lease_ms > 0 and request.lease_ms or grant.lease_ms)
   Sem.renewals = Sem.renewals + 1
   return 'number', Call.remaining(grant.expires_at)
 end

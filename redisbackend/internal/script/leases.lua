@@ -35,10 +35,7 @@ function Leases.start(grant, lease_ms)
 
   local expires_at = Call.now + lease_ms
   if Sem.max_hold_ms > 0 then
-    -- A resize can lower MAXHOLD below the age of a grant. End that lease a millisecond ago and no earlier, so that
-    -- it still gets its full quarantine.
-    local hold_ends_at = math.max(Call.now - 1, grant.granted_at + Sem.max_hold_ms)
-    expires_at = math.min(expires_at, hold_ends_at)
+    expires_at = math.min(expires_at, grant.granted_at + Sem.max_hold_ms)
   end
 
   grant.lease_ms = lease_ms
@@ -48,6 +45,17 @@ function Leases.start(grant, lease_ms)
   else
     grant.score = expires_at + Sem.quarantine_ms
   end
+end
+
+-- is_past_max_hold reports whether a grant is too old for another lease. That happens only after MAXHOLD was lowered.
+function Leases.is_past_max_hold(grant)
+  return Sem.max_hold_ms > 0 and grant.granted_at + Sem.max_hold_ms < Call.now
+end
+
+-- expire_now ends a lease early.
+function Leases.expire_now(grant)
+  grant.expires_at = Call.now - 1
+  Grants.expire(grant)
 end
 
 -- restart gives a grant a new lease, and stores it.
