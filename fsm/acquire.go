@@ -163,7 +163,7 @@ func (s *State) grantNow(sem *semState, req *semaphore.Acquire, absent *absentee
 	if !s.wantReplies {
 		return semaphore.Reply{}
 	}
-	granted := s.describe(g, s.ticket)
+	granted := s.describe(sem, g, s.ticket)
 	if absent != nil {
 		granted.Arrival = absent.arrival // if this grant is revoked, the holder keeps its position again
 	}
@@ -204,7 +204,7 @@ func (s *State) reacquire(sem *semState, g *grant, req *semaphore.Acquire) semap
 	s.updateGrant(sem, g, markDelivered)
 	s.schedule(sem)
 
-	replayed := s.describe(g, s.ticket)
+	replayed := s.describe(sem, g, s.ticket)
 	replayed.Replayed = true
 	return semaphore.Reply{Value: replayed}
 }
@@ -232,7 +232,7 @@ func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semap
 
 	s.mutable(sem).counters.renewals++
 	s.stats.Renewed++
-	return semaphore.Reply{Value: s.describe(g, s.ticket)}
+	return semaphore.Reply{Value: s.describe(sem, g, s.ticket)}
 }
 
 // wait queues a request. absent may be nil.

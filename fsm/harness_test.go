@@ -257,7 +257,7 @@ func sameReply(a, b semaphore.Reply) bool {
 	if a.Err != nil || b.Err != nil {
 		return a.Value == nil && b.Value == nil && errors.Is(a.Err, b.Err)
 	}
-	return a.RetryAfter == b.RetryAfter && reflect.DeepEqual(a.Value, b.Value)
+	return a.RetryAfter == b.RetryAfter && a.LeaseReason == b.LeaseReason && reflect.DeepEqual(a.Value, b.Value)
 }
 
 func sameEvents(a, b []Event) bool {

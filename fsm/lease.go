@@ -16,28 +16,29 @@ var errNegativeLease = semaphore.Errorf(semaphore.CodeInvalid, "LEASE must not b
 
 // renew restarts a lease.
 func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
-	sem, g := s.findGrant(req.Key, req.Holder, req.Token)
+	sem, g := s.findGrant(req.Key, req.Holder, 0)
 	if sem == nil {
-		return no()
+		return notRenewed(semaphore.LeaseDeleted)
 	}
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
 	if g == nil {
-		return no()
+		return notRenewed(semaphore.LeaseNotHeld)
+	}
+	if req.Token != 0 && req.Token != g.token {
+		return notRenewed(semaphore.LeaseReplaced)
 	}
 	if sem.rec.isPastMaxHold(g, s.now) {
 		s.expireNow(sem, g)
-		return no()
+		return notRenewed(semaphore.LeaseMaxHold)
 	}
 
 	length := g.length
 	if req.Lease != 0 {
 		length = leaseMicros(req.Lease)
 	}
-	length = sem.rec.capLease(length) // MAXLEASE may have been lowered since the grant
 	end := sem.rec.leaseEnd(g.granted, s.now, length)
-
 	s.updateGrant(sem, g, func(g *grant) {
 		markDelivered(g)
 		g.length = length
@@ -50,7 +51,12 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 	if !s.wantReplies {
 		return semaphore.Reply{}
 	}
-	return semaphore.Reply{Value: remainingMillis(end, s.now)}
+	return semaphore.Reply{Value: remainingMillis(end, s.now), LeaseReason: sem.rec.leaseReason(g.granted, end, length)}
+}
+
+// notRenewed returns the reply to a Renew whose holder has no permits.
+func notRenewed(reason semaphore.LeaseReason) semaphore.Reply {
+	return semaphore.Reply{Value: semaphore.Number(0), LeaseReason: reason}
 }
 
 // isPastMaxHold reports whether a grant is too old for another lease. That happens only after MAXHOLD was lowered.
@@ -95,15 +101,15 @@ func (s *State) leaseFor(sem *semState, req *semaphore.Acquire) int64 {
 	return sem.rec.leaseLength(leaseMicros(req.Lease), micros(s.limits.DefaultLease))
 }
 
-// leaseLength returns the requested lease, or else the semaphore's, or else the default, capped at MAXLEASE.
+// leaseLength returns the requested lease, or else the semaphore's, or else the default.
 func (r *record) leaseLength(requested, defaultLease int64) int64 {
 	if requested > 0 {
-		return r.capLease(requested)
+		return requested
 	}
 	if own := micros(r.settings.Value().Lease.Value); own > 0 {
-		return r.capLease(own)
+		return own
 	}
-	return r.capLease(max(defaultLease, minDefaultLease))
+	return max(defaultLease, minDefaultLease)
 }
 
 func (r *record) capLease(length int64) int64 {
@@ -121,9 +127,20 @@ func (r *record) holdEnd(granted Time) Time {
 	return never
 }
 
-// leaseEnd returns the end of a lease that starts now.
+// leaseEnd returns the end of a lease that starts now, within MAXLEASE and MAXHOLD.
 func (r *record) leaseEnd(granted, now Time, length int64) Time {
-	return min(now.add(length), r.holdEnd(granted))
+	return min(now.add(r.capLease(length)), r.holdEnd(granted))
+}
+
+// leaseReason returns the setting that keeps a lease of this length from lasting beyond end, if one does.
+func (r *record) leaseReason(granted, end Time, length int64) semaphore.LeaseReason {
+	if end != never && end == r.holdEnd(granted) {
+		return semaphore.LeaseMaxHold
+	}
+	if r.capLease(length) < length {
+		return semaphore.LeaseMaxLease
+	}
+	return semaphore.LeaseNone
 }
 
 // remaining returns the time until a lease ends, or semaphore.Persist.

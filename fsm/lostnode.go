@@ -94,7 +94,7 @@ func (s *State) resume(req *Resume) semaphore.Reply {
 		// The grant was made while the node was lost. The node is back and can deliver it, so cancel the revocation.
 		s.updateGrant(sem, g, func(g *grant) { g.revokeAt = 0 })
 		s.schedule(sem)
-		return semaphore.Reply{Value: s.describe(g, req.Ticket)}
+		return semaphore.Reply{Value: s.describe(sem, g, req.Ticket)}
 	}
 
 	if w := sem.waiter(req.Holder); w != nil {
@@ -137,7 +137,7 @@ func (s *State) Lookup(key, holder string, t semaphore.Ticket) (reply semaphore.
 	}
 	// The sweep may not have reached an expired grant yet.
 	if g := sem.grants.find(holder); g != nil && g.answers(t) && g.deadline() > s.now {
-		return semaphore.Reply{Value: s.describe(g, t)}, true, g.revokeAt != 0
+		return semaphore.Reply{Value: s.describe(sem, g, t)}, true, g.revokeAt != 0
 	}
 	if w := sem.waiter(holder); w != nil && w.ticket == t {
 		return semaphore.Reply{Value: Queued{}}, true, graceEndOf(w, s.losses) != 0

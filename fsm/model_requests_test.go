@@ -30,7 +30,9 @@ func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 		return m.create(s, q)
 	case semaphore.Scan:
 		return m.scan(q)
-	case semaphore.Release, semaphore.Renew, semaphore.Cancel, semaphore.Check, semaphore.Position, semaphore.Delete, CancelWait, Revoke:
+	case semaphore.Renew:
+		return m.renew(s, q)
+	case semaphore.Release, semaphore.Cancel, semaphore.Check, semaphore.Position, semaphore.Delete, CancelWait, Revoke:
 		if s == nil {
 			return number(0)
 		}
@@ -70,8 +72,6 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		m.evictAbsentees(s)
 		m.serve(s)
 		return number(1)
-	case semaphore.Renew:
-		return m.renew(s, q)
 	case semaphore.Position:
 		if w := s.waiter(q.Holder); w != nil {
 			return number(int64(slices.Index(s.queueOf(w.group), w) + 1))
@@ -181,7 +181,7 @@ func (m *model) resume(s *modelSem, q Resume) semaphore.Reply {
 		return code(semaphore.CodeSuperseded)
 	case g != nil:
 		g.revokeAt = 0
-		return semaphore.Reply{Value: m.describe(g, q.Ticket, false)}
+		return semaphore.Reply{Value: m.describe(s, g, q.Ticket, false)}
 	case w != nil:
 		w.graceEnd = 0
 		return semaphore.Reply{Value: Queued{}}
@@ -287,7 +287,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, owner: q.Owner, ticket: t, cost: w.cost}
 		m.issue(s, g, q.Permits, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 		s.counters.GrantsImmediate++
-		granted := m.describe(g, t, false)
+		granted := m.describe(s, g, t, false)
 		granted.Arrival, m.absent = absent.arrival, without(m.absent, absent)
 		return semaphore.Reply{Value: granted}
 	case q.Wait == 0:
@@ -328,7 +328,7 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 	}
 	if !q.NewToken {
 		g.ticket, g.revokeAt = semaphore.Ticket{}, 0
-		return semaphore.Reply{Value: m.describe(g, t, true)}
+		return semaphore.Reply{Value: m.describe(s, g, t, true)}
 	}
 	if s.forbidden(q.Lease) {
 		return code(semaphore.CodeInvalid)
@@ -341,7 +341,7 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 	g.owner = q.Owner
 	g.label, g.ticket, g.revokeAt, g.fresh = q.Label, t, 0, true
 	m.startLease(s, g, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
-	return semaphore.Reply{Value: m.describe(g, t, false)}
+	return semaphore.Reply{Value: m.describe(s, g, t, false)}
 }
 
 func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q semaphore.Acquire) semaphore.Reply {
@@ -381,15 +381,22 @@ func (m *model) endsAtMaxHold(s *modelSem, g *modelGrant) bool {
 }
 
 func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
-	if s.forbidden(q.Lease) {
-		return code(semaphore.CodeInvalid)
+	answer := func(lease int64, reason semaphore.LeaseReason) semaphore.Reply {
+		return semaphore.Reply{Value: semaphore.Number(lease), LeaseReason: reason}
+	}
+	if s == nil {
+		return answer(0, semaphore.LeaseDeleted)
 	}
 	g := s.grant(q.Holder)
-	if g == nil || q.Token != 0 && g.token != q.Token {
-		return number(0)
-	}
-	if m.endsAtMaxHold(s, g) {
-		return number(0)
+	switch {
+	case s.forbidden(q.Lease):
+		return code(semaphore.CodeInvalid)
+	case g == nil:
+		return answer(0, semaphore.LeaseNotHeld)
+	case q.Token != 0 && g.token != q.Token:
+		return answer(0, semaphore.LeaseReplaced)
+	case m.endsAtMaxHold(s, g):
+		return answer(0, semaphore.LeaseMaxHold)
 	}
 	length := askedLease(q.Lease)
 	if length == 0 {
@@ -401,7 +408,7 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 	if g.end < 0 {
 		return number(-1)
 	}
-	return number(max(1, (g.end-m.now)/1000))
+	return answer(max(1, (g.end-m.now)/1000), s.reason(g))
 }
 
 func (m *model) add(key string, capacity int64, set semaphore.Settings) *modelSem {

@@ -79,7 +79,7 @@ func (m *model) lookup(key, holder string, t semaphore.Ticket) (reply semaphore.
 		return semaphore.Reply{}, false, false
 	}
 	if g := s.grant(holder); g != nil && g.ticket == t && !g.over(m.now) {
-		return semaphore.Reply{Value: m.describe(g, t, false)}, true, g.revokeAt != 0
+		return semaphore.Reply{Value: m.describe(s, g, t, false)}, true, g.revokeAt != 0
 	}
 	if w := s.waiter(holder); w != nil && w.ticket == t {
 		return semaphore.Reply{Value: Queued{}}, true, w.graceEnd != 0

@@ -255,7 +255,7 @@ func (m *model) serve(s *modelSem) {
 		g := &modelGrant{holder: w.holder, group: w.group, label: w.label, owner: w.owner, ticket: w.ticket, revokeAt: w.graceEnd, waited: true, cost: w.cost}
 		m.issue(s, g, w.permits, s.leaseOf(w.lease, w.defaultLease))
 		s.counters.GrantsWaited++
-		granted := m.describe(g, w.ticket, false)
+		granted := m.describe(s, g, w.ticket, false)
 		granted.Arrival = w.arrival
 		m.notify(w, semaphore.Reply{Value: granted})
 	}
@@ -290,6 +290,9 @@ func (m *model) startLease(s *modelSem, g *modelGrant, length int64) {
 
 func (m *model) setLease(s *modelSem, g *modelGrant, length int64) {
 	g.length, g.end = length, -1
+	if s.exceedsMaxLease(length) {
+		length = us(s.set.MaxLease.Value)
+	}
 	if length >= 0 {
 		g.end = m.now + length
 	}
@@ -309,10 +312,21 @@ func (s *modelSem) leaseOf(requested, defaultLease int64) int64 {
 	if requested == 0 {
 		requested = defaultLease
 	}
-	if limit := us(s.set.MaxLease.Value); s.set.MaxLease.Set && (requested < 0 || requested > limit) {
-		return limit
-	}
 	return requested
+}
+
+func (s *modelSem) exceedsMaxLease(length int64) bool {
+	return s.set.MaxLease.Set && (length < 0 || length > us(s.set.MaxLease.Value))
+}
+
+func (s *modelSem) reason(g *modelGrant) semaphore.LeaseReason {
+	switch {
+	case s.set.MaxHold.Set && g.end == g.granted+us(s.set.MaxHold.Value):
+		return semaphore.LeaseMaxHold
+	case s.exceedsMaxLease(g.length):
+		return semaphore.LeaseMaxLease
+	}
+	return semaphore.LeaseNone
 }
 
 func askedLease(d time.Duration) int64 {
@@ -322,8 +336,8 @@ func askedLease(d time.Duration) int64 {
 	return us(d)
 }
 
-func (m *model) describe(g *modelGrant, t semaphore.Ticket, replayed bool) *semaphore.Grant {
-	return &semaphore.Grant{Holder: g.holder, Token: g.token, Slots: asRanges(g.slots), Lease: m.remaining(g.end), Replayed: replayed, Reissued: g.fresh && !replayed, Ticket: t}
+func (m *model) describe(s *modelSem, g *modelGrant, t semaphore.Ticket, replayed bool) *semaphore.Grant {
+	return &semaphore.Grant{Holder: g.holder, Token: g.token, Slots: asRanges(g.slots), Lease: m.remaining(g.end), Reason: s.reason(g), Replayed: replayed, Reissued: g.fresh && !replayed, Ticket: t}
 }
 
 func (m *model) remaining(end int64) time.Duration {

@@ -22,7 +22,7 @@ const (
 	replyInMessage = 0
 	replyNil       = 1 // no value; followed by Reply.RetryAfter
 	replyQueued    = 2
-	replyNumber    = 3
+	replyNumber    = 3 // followed by the value and Reply.LeaseReason
 	replyReleased  = 4 // the value 1; followed by Reply.Released
 	replyGrant     = 5
 )
@@ -44,7 +44,8 @@ func AppendReply(dst []byte, r semaphore.Reply) []byte {
 	case Queued:
 		return append(dst, replyQueued)
 	case semaphore.Number:
-		return binary.AppendVarint(append(dst, replyNumber), int64(v))
+		dst = binary.AppendVarint(append(dst, replyNumber), int64(v))
+		return append(dst, byte(r.LeaseReason))
 	case *semaphore.Grant:
 		return appendGrant(append(dst, replyGrant), v)
 	default:
@@ -96,7 +97,7 @@ func (r *reader) reply() semaphore.Reply {
 	case replyQueued:
 		return semaphore.Reply{Value: Queued{}}
 	case replyNumber:
-		return semaphore.Reply{Value: semaphore.Number(r.svar())}
+		return semaphore.Reply{Value: semaphore.Number(r.svar()), LeaseReason: semaphore.LeaseReason(r.byte())}
 	case replyReleased:
 		released := &semaphore.Released{Token: r.svar(), Label: r.text()}
 		return semaphore.Reply{Value: semaphore.Number(1), Released: released}
@@ -114,6 +115,7 @@ func appendGrant(dst []byte, g *semaphore.Grant) []byte {
 	dst = appendText(dst, g.Holder)
 	dst = binary.AppendVarint(dst, g.Token)
 	dst = appendDuration(dst, g.Lease)
+	dst = append(dst, byte(g.Reason))
 	dst = appendBool(dst, g.Replayed)
 	dst = appendBool(dst, g.Reissued)
 	dst = appendTicket(dst, g.Ticket)
@@ -132,6 +134,7 @@ func (r *reader) grant() *semaphore.Grant {
 		Holder:   r.text(),
 		Token:    r.svar(),
 		Lease:    r.duration(),
+		Reason:   semaphore.LeaseReason(r.byte()),
 		Replayed: r.bool(),
 		Reissued: r.bool(),
 		Ticket:   r.ticket(),

@@ -104,12 +104,13 @@ func no() semaphore.Reply  { return semaphore.Reply{Value: semaphore.Number(0)} 
 func reject(err *semaphore.Error) semaphore.Reply { return semaphore.Reply{Err: err} }
 
 // describe returns g as the reply to the request with the given ticket.
-func (s *State) describe(g *grant, ticket semaphore.Ticket) *semaphore.Grant {
+func (s *State) describe(sem *semState, g *grant, ticket semaphore.Ticket) *semaphore.Grant {
 	return &semaphore.Grant{
 		Holder:   g.holder(),
 		Token:    g.token,
 		Slots:    g.slots(),
 		Lease:    remaining(g.end, s.now),
+		Reason:   sem.rec.leaseReason(g.granted, g.end, g.length),
 		Reissued: g.origin == originReissue && g.answers(ticket),
 		Ticket:   ticket,
 	}

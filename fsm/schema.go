@@ -354,7 +354,8 @@ type storedGrant struct {
 	granted Time `msg:"2"`
 	// end is the end of the lease, or never.
 	end Time `msg:"3"`
-	// length is the last requested lease in microseconds, before MAXHOLD applies. A Renew without a lease repeats it.
+	// length is the last requested lease in microseconds, before MAXLEASE and MAXHOLD apply. A Renew without a lease
+	// repeats it.
 	length int64 `msg:"4"`
 	// revokeAt is set if the grant went to a waiter whose node was lost. It is the end of that waiter's grace period,
 	// when the grant is revoked unless the node or the client has returned. Otherwise it is 0.

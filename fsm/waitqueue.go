@@ -147,7 +147,7 @@ func (s *State) grantWaiter(sem *semState, w *waiter) {
 	s.mutable(sem).counters.grantsWaited++
 
 	if s.wantsEvent(w) {
-		granted := s.describe(g, w.ticket)
+		granted := s.describe(sem, g, w.ticket)
 		granted.Arrival = w.arrival
 		s.notify(w, semaphore.Reply{Value: granted})
 	}

@@ -25,6 +25,8 @@ type Reply struct {
 	// the semaphore and of the request's group allow a grant, or 0 if they do now. It is a lower bound: other requests
 	// may come first, and no permit may be free by then.
 	RetryAfter time.Duration
+	// LeaseReason explains the reply to a Renew. That of an Acquire is in its Grant.
+	LeaseReason LeaseReason
 	// Released is set after a successful Release that has Force or no token. It tells the event log which grant has
 	// ended, and is not sent to the client.
 	Released *Released
@@ -53,6 +55,7 @@ type Grant struct {
 	Token    int64
 	Slots    []Range       // ascending; empty if the permits have no slots
 	Lease    time.Duration // remaining time, or Persist
+	Reason   LeaseReason   // why Lease is short, if it is
 	Replayed bool          // the holder already had this grant
 	Reissued bool          // the holder already had these permits, and Acquire.NewToken has given them a new token
 	Ticket   Ticket        // identifies the request that this grant answers
@@ -71,6 +74,39 @@ func (g *Grant) Slot() int64 {
 		return -1
 	}
 	return g.Slots[0].First
+}
+
+// LeaseReason says why a lease is shorter than the holder has asked for, or why there is none.
+type LeaseReason uint8
+
+// The reasons. If both MAXHOLD and MAXLEASE apply, the reason is LeaseMaxHold.
+const (
+	LeaseNone     LeaseReason = iota // no setting has shortened the lease
+	LeaseMaxLease                    // the requested length exceeds MAXLEASE
+	LeaseMaxHold                     // the lease ends at MAXHOLD, or this renewal has ended the grant for its age
+
+	// A renewal has found no grant. A backend does not remember grants, so it cannot tell a release from an expiry.
+	LeaseNotHeld  // the holder has none
+	LeaseReplaced // the holder has one with another token
+	LeaseDeleted  // the semaphore does not exist
+)
+
+// String returns the name of the reason on the wire.
+func (r LeaseReason) String() string {
+	switch r {
+	case LeaseMaxLease:
+		return "max_lease"
+	case LeaseMaxHold:
+		return "max_hold"
+	case LeaseNotHeld:
+		return "not_held"
+	case LeaseReplaced:
+		return "replaced"
+	case LeaseDeleted:
+		return "deleted"
+	default:
+		return "none"
+	}
 }
 
 // Usage is the state of a semaphore's permits.

@@ -87,7 +87,7 @@ type Release struct {
 type Renew struct {
 	Key    string
 	Holder string
-	Lease  time.Duration // 0: the previous length; Persist: never expires
+	Lease  time.Duration // 0: the length that was last requested, up to MAXLEASE; Persist: never expires
 	Token  int64         // 0 matches any token
 }
 

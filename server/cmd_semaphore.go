@@ -21,7 +21,7 @@ func permitCommands() []*command {
 	return []*command{
 		{name: "sem.acquire", flags: flagWrite | flagBlocking, parse: parseAcquire,
 			usage: "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [ASYNC tag] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]" +
-				" [GROUP group] [PRIORITY ms] [MAXWAITERS n] [COST n] [OWNER id] [RETRYAFTER]",
+				" [GROUP group] [PRIORITY ms] [MAXWAITERS n] [COST n] [OWNER id] [RETRYAFTER] [REASON]",
 			privileged: &privilegedOption{"CAPACITY", "sem.create"},
 			summary:    "Acquires permits, and waits up to WAIT for them.",
 			reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was granted in time."},
@@ -31,9 +31,9 @@ func permitCommands() []*command {
 		{name: "sem.release", usage: "key holder [TOKEN token] [OWNER id] [COST n] [FORCE]", flags: flagWrite | flagFast, parse: parseRelease,
 			summary: "Releases a holder's permits. COST replaces the estimate. FORCE tells the event log that the sender is not the holder.",
 			reply:   "1, or 0 if it held none."},
-		{name: "sem.renew", usage: "key holder [LEASE ms | PERSIST] [TOKEN token]", flags: flagWrite | flagFast, parse: parseRenew,
-			summary: "Restarts a holder's lease.",
-			reply:   "The new lease, -1 for PERSIST, or 0 if the permit is no longer held."},
+		{name: "sem.renew", usage: "key holder [LEASE ms | PERSIST] [TOKEN token] [REASON]", flags: flagWrite | flagFast, parse: parseRenew,
+			summary: "Restarts a holder's lease. REASON adds why the lease is short or has ended.",
+			reply:   "The new lease, -1 for PERSIST, or 0 if the permit is no longer held. With `REASON`, `[lease, reason]`."},
 		{name: "sem.cancel", usage: "key holder [OWNER id]", flags: flagWrite | flagFast, parse: parseCancel,
 			summary: "Removes a holder from the wait queue.",
 			reply:   "1, or 0 if it was not waiting."},

@@ -24,6 +24,7 @@ type call struct {
 	tag            string     // the value of SEM.ACQUIRE's ASYNC option, or empty
 	rows           int        // page size of a listing, such as SEM.HOLDERS; 0 for other requests
 	withSlots      bool       // SEM.ACQUIRE or SEM.HOLDERS has SLOTS
+	withReason     bool       // SEM.ACQUIRE or SEM.RENEW has REASON
 	withRetryAfter bool       // SEM.ACQUIRE has RETRYAFTER
 	match          *glob.Glob // MATCH of a listing, or nil
 

@@ -36,6 +36,8 @@ func parseAcquire(p *parser) semaphore.Request {
 			r.NewToken = true
 		case "SLOTS":
 			p.call.withSlots = true
+		case "REASON":
+			p.call.withReason = true
 		case "RETRYAFTER":
 			p.call.withRetryAfter = true
 		case "GROUP":
@@ -116,6 +118,8 @@ func parseRenew(p *parser) semaphore.Request {
 			r.Lease = p.lease(r.Lease)
 		case "TOKEN":
 			r.Token = p.token("TOKEN")
+		case "REASON":
+			p.call.withReason = true
 		}
 	}
 	return r

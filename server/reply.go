@@ -36,7 +36,11 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 	case *semaphore.Grant:
 		c.writeGrant(call, v, v.Lease)
 	case semaphore.Number:
-		c.out.integer(int64(v))
+		if call.withReason {
+			c.out.value(array{int64(v), reply.LeaseReason.String()})
+		} else {
+			c.out.integer(int64(v))
+		}
 	case semaphore.Usage:
 		c.out.value(asArray(wire.Usage(v)))
 	case *semaphore.Info:
@@ -80,6 +84,9 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 	if call.withSlots {
 		elements++
 	}
+	if call.withReason {
+		elements++
+	}
 	w.arrayHeader(elements)
 	w.bulk(g.Holder)
 	w.integer(g.Token)
@@ -88,6 +95,9 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 	w.integer(oneIf(g.Replayed))
 	if call.withSlots {
 		w.value(slotArray(g.Slots))
+	}
+	if call.withReason {
+		w.bulk(g.Reason.String())
 	}
 
 	if g.Revocable() {

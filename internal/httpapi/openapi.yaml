@@ -219,6 +219,7 @@ paths:
                 required: [lease_ms]
                 properties:
                   lease_ms: {type: integer, format: int64, description: "-1 if it never expires."}
+                  lease_reason: {$ref: "#/components/schemas/LeaseReason"}
         default: {$ref: "#/components/responses/Error"}
   /v1/semaphores/{name}/release:
     post:
@@ -528,6 +529,12 @@ components:
         code: {type: string, description: "As on the Redis port, such as NOSEM or OOM."}
         message: {type: string}
         retry_after_ms: {type: integer, format: int64, description: "With NOPERMIT, if a pause, rate or budget of the semaphore or the group allows no grant for this long."}
+        lease_reason: {$ref: "#/components/schemas/LeaseReason"}
+    LeaseReason:
+      type: string
+      description: >-
+        Why a lease is short: max_lease or max_hold. It is absent for a full lease.
+        With NOTHELD, why there is none: not_held, replaced, deleted or max_hold.
     Grant:
       type: object
       required: [holder, token, slot, lease_ms, replayed, slots]
@@ -538,6 +545,7 @@ components:
         slots: {type: array, items: {$ref: "#/components/schemas/SlotRange"}}
         lease_ms: {type: integer, format: int64, description: "-1 if it never expires."}
         replayed: {type: boolean, description: "The holder already had this grant."}
+        lease_reason: {$ref: "#/components/schemas/LeaseReason"}
     SlotRange:
       type: object
       required: [first, last]

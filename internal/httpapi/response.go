@@ -39,6 +39,7 @@ type errorBody struct {
 	Code         semaphore.Code `json:"code"`
 	Message      string         `json:"message"`
 	RetryAfterMS int64          `json:"retry_after_ms,omitempty"`
+	LeaseReason  string         `json:"lease_reason,omitempty"`
 }
 
 // retryResponse encodes an error, and tells the client how long to wait before it retries. retryAfter is 0 if that is

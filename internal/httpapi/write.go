@@ -68,10 +68,12 @@ func renew(r *request) response {
 		return errorResponse(reply.Err)
 	}
 	lease := reply.Value.(semaphore.Number)
+	reason := wire.LeaseReason(reply.LeaseReason)
 	if lease == 0 {
-		return errorResponse(errNotHeld)
+		body := errorBody{Code: errNotHeld.Code, Message: errNotHeld.Message, LeaseReason: reason}
+		return jsonResponse(statusOf(body.Code), body)
 	}
-	return okResponse(wire.Renewal{LeaseMS: int64(lease)})
+	return okResponse(wire.Renewal{LeaseMS: int64(lease), LeaseReason: reason})
 }
 
 func release(r *request) response {

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -29,7 +30,7 @@ type Field struct {
 }
 
 // Fields returns the fields of one of this package's structs, for encoders other than encoding/json. Like
-// encoding/json, it keeps the order of the fields and flattens embedded structs.
+// encoding/json, it keeps the order of the fields, flattens embedded structs and honors omitempty.
 func Fields(reply any) []Field {
 	return appendFields(nil, reflect.ValueOf(reply))
 }
@@ -40,7 +41,12 @@ func appendFields(fields []Field, reply reflect.Value) []Field {
 			fields = appendFields(fields, value)
 			continue
 		}
-		fields = append(fields, Field{Name: field.Tag.Get("json"), Value: value.Interface()})
+
+		name, omitEmpty := strings.CutSuffix(field.Tag.Get("json"), ",omitempty")
+		if omitEmpty && value.IsZero() {
+			continue
+		}
+		fields = append(fields, Field{Name: name, Value: value.Interface()})
 	}
 	return fields
 }

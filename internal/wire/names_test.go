@@ -31,7 +31,7 @@ func TestNamesFollowTheRules(t *testing.T) {
 			if field.Anonymous {
 				continue
 			}
-			name := field.Tag.Get("json")
+			name := strings.TrimSuffix(field.Tag.Get("json"), ",omitempty")
 			if !snakeCase.MatchString(name) || seen[name] {
 				t.Errorf("%T.%s: got the name %q, want a unique one in snake_case", reply, field.Name, name)
 			}
@@ -54,7 +54,7 @@ func readDoc(t *testing.T, name string) string {
 
 func TestGlossaryListsTheFieldsInOrder(t *testing.T) {
 	glossary := readDoc(t, "glossary.md")
-	for thing, reply := range map[string]any{"grant": Grant{}, "holder": Holder{}, "waiter": Waiter{}, "group": Group{}, "node": Node{}} {
+	for thing, reply := range map[string]any{"grant": Grant{LeaseReason: "max_hold"}, "holder": Holder{}, "waiter": Waiter{}, "group": Group{}, "node": Node{}} {
 		row := "| " + thing + " | `" + strings.Join(names(reply), "`, `") + "` |"
 		if !strings.Contains(glossary, row) {
 			t.Errorf("docs/reference/glossary.md lacks the row %s", row)

@@ -12,6 +12,8 @@ type Grant struct {
 	LeaseMS  int64       `json:"lease_ms"` // or None
 	Replayed bool        `json:"replayed"`
 	Slots    []SlotRange `json:"slots"` // never nil, which JSON would show as null
+
+	LeaseReason string `json:"lease_reason,omitempty"` // see LeaseReason
 }
 
 // SlotRange is an inclusive range of slots.
@@ -38,12 +40,23 @@ func NewGrant(grant *semaphore.Grant) Grant {
 		LeaseMS:  LeaseMillis(grant.Lease),
 		Replayed: grant.Replayed,
 		Slots:    NewSlots(grant.Slots),
+
+		LeaseReason: LeaseReason(grant.Reason),
 	}
+}
+
+// LeaseReason converts the reason why a lease is short or has ended. It returns "" if there is none.
+func LeaseReason(reason semaphore.LeaseReason) string {
+	if reason == semaphore.LeaseNone {
+		return ""
+	}
+	return reason.String()
 }
 
 // Renewal is the result of a renewal.
 type Renewal struct {
-	LeaseMS int64 `json:"lease_ms"` // or None
+	LeaseMS     int64  `json:"lease_ms"`               // or None
+	LeaseReason string `json:"lease_reason,omitempty"` // see LeaseReason
 }
 
 // Release is the result of a release.

@@ -181,8 +181,12 @@ func checkOpenAPI(t *testing.T, n *testserver.Node, inMode func(*apiClient)) {
 	c.want(`POST /semaphores/s/cancel {"holder":"w1"}`, 200, `"canceled":true`)
 	c.want(`POST /semaphores/s/release {"holder":"h","token":1}`, 200, `"released":false`)
 	c.want(`POST /semaphores/s/release {"holder":"h"}`, 200, `"released":true`)
-	c.want(`POST /semaphores/s/renew {"holder":"h"}`, 410, "NOTHELD")
-	c.want(`POST /semaphores/s/resize {"capacity":8}`, 200, `"capacity":8`)
+	c.want(`POST /semaphores/s/renew {"holder":"h"}`, 410, `"NOTHELD".*"lease_reason":"not_held"`)
+
+	revision := c.want(`GET /semaphores/s`, 200, `"revision":(\d+)`)[1]
+	c.want(`POST /semaphores/s/resize {"capacity":8,"if_revision":`+revision+`}`, 200, `"capacity":8`)
+	c.want(`POST /semaphores/s/resize {"capacity":9,"if_revision":`+revision+`}`, 409, "CONFLICT")
+	c.want(`POST /semaphores/s/pause {"duration_ms":0,"if_revision":`+revision+`}`, 409, "CONFLICT")
 	c.want(`GET /semaphores/s/history`, 200, `"interval_ms":[13]0000,`)
 	inMode(c)
 	c.want(`DELETE /semaphores/s`, 409, "INUSE")

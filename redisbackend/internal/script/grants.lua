@@ -267,11 +267,23 @@ function Grants.undelivered(member, ticket)
   return nil
 end
 
+-- lease_reason returns the setting that has shortened the lease of a grant, or nil. See semaphore.LeaseReason.
+function Grants.lease_reason(grant)
+  if Sem.max_hold_ms > 0 and grant.expires_at == grant.granted_at + Sem.max_hold_ms then
+    return 'max_hold'
+  end
+  if Sem.max_lease_ms > 0 and grant.lease_ms > Sem.max_lease_ms then
+    return 'max_lease'
+  end
+  return nil
+end
+
 -- describe returns the value of a result of the kind 'grant'.
 function Grants.describe(grant)
   return {
     token = grant.token,
     remaining_ms = Call.remaining(grant.expires_at),
+    reason = Grants.lease_reason(grant),
     slots = Record.slots(grant),
   }
 end

@@ -24,7 +24,15 @@ function Holding.release(request)
   return 'number', 1
 end
 
--- renew takes member, token and lease_ms, where 0 repeats the last lease. It answers the remaining time.
+-- absence_reason returns why Grants.find has found no grant for a request. See semaphore.LeaseReason.
+local function absence_reason(request)
+  if not Sem.exists then
+    return 'deleted'
+  end
+  return Grants.peek(request.member) and 'replaced' or 'not_held'
+end
+
+-- renew takes member, token and lease_ms, where 0 repeats the last lease. It answers the remaining time and a reason.
 function Holding.renew(request)
   local message = Leases.request_error(request.lease_ms)
   if message then
@@ -32,17 +40,17 @@ function Holding.renew(request)
   end
   local grant = Grants.find(request.member, request.token)
   if not grant then
-    return 'number', 0
+    return 'lease', 0, absence_reason(request)
   end
   if Leases.is_past_max_hold(grant) then
     Leases.expire_now(grant)
-    return 'number', 0
+    return 'lease', 0, 'max_hold'
   end
 
   grant.ticket = 0 -- a client has the grant, so it must not be revoked
   Leases.restart(grant, request.lease_ms > 0 and request.lease_ms or grant.lease_ms)
   Sem.renewals = Sem.renewals + 1
-  return 'number', Call.remaining(grant.expires_at)
+  return 'lease', Call.remaining(grant.expires_at), Grants.lease_reason(grant) or 'none'
 end
 
 -- check takes member and token. It answers 1 if that grant is valid.

@@ -79,7 +79,12 @@ function Issuer.issue(params)
     end
   end
 
-  return {token = first_token, remaining_ms = Call.remaining(terms.expires_at), slots = slots}
+  return {
+    token = first_token,
+    remaining_ms = Call.remaining(terms.expires_at),
+    reason = Grants.lease_reason(terms),
+    slots = slots,
+  }
 end
 
 return Issuer

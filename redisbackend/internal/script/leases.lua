@@ -29,11 +29,11 @@ function Leases.start(grant, lease_ms)
   if lease_ms == 0 then
     lease_ms = Call.header.default_lease_ms
   end
-  if Sem.max_lease_ms > 0 then
-    lease_ms = math.min(lease_ms, Sem.max_lease_ms)
-  end
 
   local expires_at = Call.now + lease_ms
+  if Sem.max_lease_ms > 0 then
+    expires_at = math.min(expires_at, Call.now + Sem.max_lease_ms)
+  end
   if Sem.max_hold_ms > 0 then
     expires_at = math.min(expires_at, grant.granted_at + Sem.max_hold_ms)
   end

@@ -3,7 +3,7 @@
 --   member      its name in Keys.holders and Keys.grants
 --   score       when raw clients may take its permits: expires_at plus the quarantine
 --   expires_at  the end of the lease
---   lease_ms    the length of the lease, which a renewal repeats
+--   lease_ms    the length that was last requested, which a renewal repeats; MAXLEASE and MAXHOLD may shorten it
 --   granted_at
 --   permits
 --   cost        the estimate that the budget has paid; 0 for a raw holder

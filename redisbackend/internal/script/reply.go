@@ -113,7 +113,7 @@ func resultLength(kind []byte) int {
 	switch string(kind) {
 	case "event":
 		return 4
-	case "released":
+	case "released", "lease":
 		return 3
 	default:
 		return 2
@@ -140,6 +140,9 @@ func (d *decoder) result(kind []byte, op *Op) semaphore.Reply {
 		r.RetryAfter = d.duration()
 	case "number":
 		r.Value = semaphore.Number(d.int())
+	case "lease":
+		r.Value = semaphore.Number(d.int())
+		r.LeaseReason = d.leaseReason()
 	case "released":
 		r.Value = semaphore.Number(1)
 		r.Released = &semaphore.Released{Token: d.int(), Label: d.string()}
@@ -193,6 +196,7 @@ func (d *decoder) grant(op *Op) *semaphore.Grant {
 	d.readMap(fields{
 		{"token", &g.Token},
 		{"remaining_ms", &g.Lease},
+		{"reason", func() { g.Reason = d.leaseReason() }},
 		{"slots", func() { g.Slots = d.slotRanges() }},
 		{"replayed", &g.Replayed},
 		{"reissued", &g.Reissued},
@@ -240,10 +244,12 @@ func appendSlot(ranges []semaphore.Range, slot int64) []semaphore.Range {
 func (d *decoder) grants(ops []*Op) []semaphore.Grant {
 	var firstToken int64
 	var lease time.Duration
+	var reason semaphore.LeaseReason
 	var slots []int64
 	d.readMap(fields{
 		{"token", &firstToken},
 		{"remaining_ms", &lease},
+		{"reason", func() { reason = d.leaseReason() }},
 		{"slots", func() { slots = readList(d, d.int) }},
 	})
 	if len(slots) > len(ops) {
@@ -261,6 +267,7 @@ func (d *decoder) grants(ops []*Op) []semaphore.Grant {
 			Ticket: semaphore.Ticket{Number: ops[i].Ticket},
 			Token:  firstToken + int64(i),
 			Lease:  lease,
+			Reason: reason,
 			Slots:  ranges[i : i+1],
 		}
 	}
@@ -310,15 +317,26 @@ func (d *decoder) info(name string) *semaphore.Info {
 	return info
 }
 
-func (d *decoder) waitReason() semaphore.WaitReason {
-	name := d.string()
-	for reason := semaphore.WaitNone; reason <= semaphore.WaitPause; reason++ {
-		if reason.String() == name {
-			return reason
+func (d *decoder) waitReason() semaphore.WaitReason { return readReason(d, semaphore.WaitPause) }
+
+func (d *decoder) leaseReason() semaphore.LeaseReason { return readReason(d, semaphore.LeaseDeleted) }
+
+// reason is an enumeration whose values have names on the wire.
+type reason interface {
+	semaphore.WaitReason | semaphore.LeaseReason
+	fmt.Stringer
+}
+
+// readReason reads the name of a value from 0 to last.
+func readReason[R reason](d *decoder, last R) R {
+	name := d.name()
+	for r := R(0); r <= last; r++ {
+		if r.String() == string(name) {
+			return r
 		}
 	}
-	d.fail(fmt.Errorf("unknown wait reason %q", name))
-	return semaphore.WaitNone
+	d.fail(fmt.Errorf("unknown reason %q", name))
+	return 0
 }
 
 // counters reads Sem.COUNTERS of sem.lua.

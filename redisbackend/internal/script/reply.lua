@@ -24,7 +24,7 @@ end
 
 -- add appends the result of an operation. A missing value is sent as false.
 --
--- Only the kind 'released' uses second_value. Putting its two values into a table would cost Redis 8 % more time.
+-- Only the kinds 'released' and 'lease' use second_value. A table for the two values would cost Redis 8 % more time.
 function Reply.add(kind, value, second_value)
   results[length + 1] = kind
   results[length + 2] = value or false
