@@ -92,7 +92,7 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 
 	// The request fails open: err is an outage, and the work starts with a placeholder permit.
 	c.failOpen.warn(name, err)
-	placeholder := grant{lease: lease{length: Forever}}
+	placeholder := grant{lease: lease{length: Forever, reason: LeaseNone}}
 	return c.newPermit(workCtx, r, placeholder, err), nil
 }
 
@@ -143,7 +143,7 @@ func (a *acquisition) run(ctx context.Context) (grant, error) {
 
 		// The lease began at an unknown time during a long wait, or before it if the grant is replayed. The work
 		// cannot rely on what is left of that lease, so renew it first.
-		g.lease, err = a.restartLease(ctx, g.token)
+		g.lease, err = a.restartLease(ctx, g)
 		switch {
 		case a.failOpen && mayFailOpen(err):
 			continue // the next attempt fails open, or gets the same grant again
@@ -228,6 +228,7 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 	if a.permits > 1 { // request.args asks for the list of slots only in this case
 		fields = append(fields, &g.slots)
 	}
+	fields = append(fields, &g.lease.reason)
 	if err := decode(o.reply, fields); err != nil {
 		return grant{}, err
 	}
@@ -267,16 +268,22 @@ func (a *acquisition) explain(reply *Error) error {
 }
 
 // restartLease renews a grant. The length of the result is 0 if the grant is no longer held.
-func (a *acquisition) restartLease(ctx context.Context, token int64) (lease, error) {
+func (a *acquisition) restartLease(ctx context.Context, g grant) (lease, error) {
+	// Our own grant already has the length that we want. One that we adopt has that of another request.
+	var length time.Duration
+	if g.replayed {
+		length = a.lease
+	}
+
 	// The renewal counts as readOnly. If its reply is lost, Acquire should return ErrUnavailable and not
 	// ErrUncertain, because the caller gets no permit either way.
-	args := renewArgs(a.name, a.holder, token, a.lease)
+	args := renewArgs(a.name, a.holder, g.token, length)
 	result, err := a.client.failover.exec(ctx, immediate, readOnly, args)
 	if err != nil {
 		return lease{}, err
 	}
 	l := lease{start: result.sentAt}
-	err = decode(result.replies[0], &l.length)
+	err = decode(result.replies[0], tuple{&l.length, &l.reason})
 	return l, err
 }
 

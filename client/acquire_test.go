@@ -53,10 +53,27 @@ func TestGrantIsRenewedOnlyAfterLongWait(t *testing.T) {
 	}
 }
 
+func TestOnlyTheAdoptionOfAGrantNamesALength(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		reply string
+		want  string
+	}{
+		{replayed, "SEM.RENEW s h LEASE 60000 TOKEN 6 REASON"},
+		{strings.Replace(granted, ":60000", ":0", 1), "SEM.RENEW s h TOKEN 7 REASON"}, // nothing is left of its lease
+	} {
+		s := scripted(t, tt.reply, minute)
+
+		acquire(t, connect(t, s.Addr()), Holder("h"), Lease(time.Minute))
+
+		wantEqual(t, "renewal", s.Commands()[1], tt.want)
+	}
+}
+
 func TestExpiredGrantIsNotReturned(t *testing.T) {
-	p := acquire(t, connect(t, scripted(t, replayed, zero, granted).Addr()), Wait(time.Minute))
+	p := acquire(t, connect(t, scripted(t, replayed, notHeld, granted).Addr()), Wait(time.Minute))
 	wantEqual(t, "token", p.Token(), 7)
-	start(t.Context(), t, connect(t, scripted(t, replayed, zero).Addr()), Wait(0))(ErrNoPermit)
+	start(t.Context(), t, connect(t, scripted(t, replayed, notHeld).Addr()), Wait(0))(ErrNoPermit)
 }
 
 func TestAcquireRecoversLostGrant(t *testing.T) {
@@ -125,7 +142,7 @@ func TestFailedAcquireDoesNotReleaseSharedHolder(t *testing.T) {
 	c := open(t, Config{Addrs: []string{s.Addr()}, RetryTimeout: -1})
 	start(t.Context(), t, c, Holder("h"), Wait(0))(ErrUnavailable)
 	c.Close() // waits for the cleanup
-	wantEqual(t, "commands", fmt.Sprint(s.Commands()), "[SEM.ACQUIRE s HOLDER h RETRYAFTER]")
+	wantEqual(t, "commands", fmt.Sprint(s.Commands()), "[SEM.ACQUIRE s HOLDER h RETRYAFTER REASON]")
 }
 
 func TestFailedTakeoverDoesNotRelease(t *testing.T) {
@@ -274,8 +291,8 @@ func TestFirstRenewalOvertakesFloodOfCommands(t *testing.T) {
 		f := &failover{ctx: t.Context(), limit: retryLimit{now: uptime}, state: failoverState{conn: conn}}
 		a := &acquisition{wait: newWait(&request{name: "s", holder: "h"}, 0), client: &Client{failover: f}}
 
-		go a.restartLease(t.Context(), 7)
+		go a.restartLease(t.Context(), grant{token: 7})
 
-		wantEqual(t, "next command", fmt.Sprint(server.received()), "[[SEM.RENEW s h TOKEN 7]]")
+		wantEqual(t, "next command", fmt.Sprint(server.received()), "[[SEM.RENEW s h TOKEN 7 REASON]]")
 	})
 }

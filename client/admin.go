@@ -290,20 +290,28 @@ func (c *Client) Cancel(ctx context.Context, name, holder string) (bool, error) 
 	return query[bool](ctx, c, atMostOnce, "SEM.CANCEL", name, holder)
 }
 
-// Renew restarts the lease of any holder's grant. A lease of 0 keeps the previous duration, and
-// Forever disables expiry. Renew returns the new lease, or 0 if the grant is not held.
+// Renewal is the result of Renew.
+type Renewal struct {
+	Lease  time.Duration // the new lease, Forever, or 0 if the grant is not held
+	Reason LeaseReason
+}
+
+// Renew restarts the lease of any holder's grant. A lease of 0 repeats the duration that was last requested, and
+// Forever disables expiry.
 //
 // Unless lease is 0, Renew is not repeated after a lost reply, because the first copy could still shorten a later lease.
-func (c *Client) Renew(ctx context.Context, name, holder string, token int64, lease time.Duration) (time.Duration, error) {
+func (c *Client) Renew(ctx context.Context, name, holder string, token int64, lease time.Duration) (Renewal, error) {
 	effect := atMostOnce
 	if lease == 0 {
 		effect = idempotent
 	}
-	return query[time.Duration](ctx, c, effect, renewArgs(name, holder, token, lease)...)
+	return query[Renewal](ctx, c, effect, renewArgs(name, holder, token, lease)...)
 }
 
 func renewArgs(name, holder string, token int64, lease time.Duration) []any {
-	return appendToken(appendLease([]any{"SEM.RENEW", name, holder}, lease), token)
+	args := appendLease([]any{"SEM.RENEW", name, holder}, lease)
+	args = appendToken(args, token)
+	return append(args, "REASON")
 }
 
 // AddNode adds the empty node at a peer address to the cluster, and returns its ID.

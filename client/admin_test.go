@@ -20,7 +20,7 @@ func TestAdminCommands(t *testing.T) {
 	wantEqual(t, "Resize", fmt.Sprint(c.Resize(ctx, "s", 3, Settings{Idle: new(time.Minute)})), "{3 1 2} <nil>")
 	wantEqual(t, "idle", f.info("idle_ms"), 60000)
 	wantEqual(t, "Reconcile", fmt.Sprint(c.Reconcile(ctx, "s", nil)), "0 <nil>")
-	wantEqual(t, "Renew", fmt.Sprint(c.Renew(ctx, "s", "h", p.Token(), Forever)), fmt.Sprint(Forever, nil))
+	wantEqual(t, "Renew", fmt.Sprint(c.Renew(ctx, "s", "h", p.Token(), Forever)), fmt.Sprint(Renewal{Forever, LeaseNone}, nil))
 
 	result, _ := c.Release(ctx, "s", "h", 0)
 	wantEqual(t, "Release with token 0", result, NotFound)
@@ -155,12 +155,12 @@ func TestCommandIsRepeatedOnlyIfALateCopyIsHarmless(t *testing.T) {
 		"renewal": {
 			call:     renew(0),
 			replies:  []string{testutil.HangUp, minute},
-			commands: []string{"SEM.RENEW s h TOKEN 7", "SEM.RENEW s h TOKEN 7"},
+			commands: []string{"SEM.RENEW s h TOKEN 7 REASON", "SEM.RENEW s h TOKEN 7 REASON"},
 		},
 		"renewal with a length": {
 			call:     renew(time.Second),
 			replies:  []string{testutil.HangUp, minute},
-			commands: []string{"SEM.RENEW s h LEASE 1000 TOKEN 7"},
+			commands: []string{"SEM.RENEW s h LEASE 1000 TOKEN 7 REASON"},
 			want:     ErrUncertain,
 		},
 	} {

@@ -57,6 +57,8 @@ func assign(reply, dest any) (ok bool) {
 	case *string:
 		*d, ok = reply.(string)
 		return ok
+	case *LeaseReason:
+		return assign(reply, (*string)(d))
 	case *int64:
 		*d = number
 		return isNumber
@@ -120,6 +122,8 @@ func (r *pollResult) assign(array []any) bool {
 }
 
 func (s *Slots) assign(array []any) bool { return assign(array, tuple{&s.First, &s.Last}) }
+
+func (r *Renewal) assign(array []any) bool { return assign(array, tuple{&r.Lease, &r.Reason}) }
 
 func (u *Usage) assign(array []any) bool {
 	return assign(array, tuple{&u.Capacity, &u.InUse, &u.Available})

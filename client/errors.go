@@ -145,7 +145,8 @@ var (
 	ErrNotHeld = errors.New("the server reports that it is no longer held")
 	// ErrNotRenewed means that no renewal succeeded before the lease ran out.
 	ErrNotRenewed = errors.New("the lease could not be renewed in time")
-	// ErrMaxHold means that the permit reached the semaphore's MAXHOLD.
+	// ErrMaxHold means that the permit reached the semaphore's MAXHOLD. If the server has ended it early, because
+	// MAXHOLD was lowered, the error matches ErrNotHeld too.
 	ErrMaxHold = errors.New("it reached the maximum hold time (MAXHOLD)")
 )
 

@@ -120,7 +120,7 @@ func TestFailOpenWorkOutlastsLease(t *testing.T) {
 }
 
 func TestFailOpenWorkIsCanceledByOtherLosses(t *testing.T) {
-	for reply, want := range map[string]error{zero: ErrNotHeld, "-NOPERM x\r\n": ErrNotRenewed} {
+	for reply, want := range map[string]error{notHeld: ErrNotHeld, "-NOPERM x\r\n": ErrNotRenewed} {
 		c, advance := connectWithClock(t, scripted(t, granted, reply).Addr())
 		p := acquire(t, c, FailOpen())
 		advance(20 * time.Second)

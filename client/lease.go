@@ -1,6 +1,9 @@
 package client
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 const (
 	// MinLease is the shortest lease that leaves time for a renewal after subtracting Margin.
@@ -13,11 +16,34 @@ const (
 // 1% for clock drift, plus 50 ms for the work to react.
 func Margin(lease time.Duration) time.Duration { return lease/100 + 50*time.Millisecond }
 
+// LeaseReason says why a lease is shorter than requested, or why it has ended. A newer server may report others than
+// those below.
+type LeaseReason string
+
+// The reasons of a lease.
+const (
+	LeaseNone     LeaseReason = "none"      // the lease has its full length
+	LeaseMaxLease LeaseReason = "max_lease" // Settings.MaxLease has shortened it
+	LeaseMaxHold  LeaseReason = "max_hold"  // it ends, or has ended, at Settings.MaxHold
+	LeaseReplaced LeaseReason = "replaced"  // the holder has a grant with another token
+	LeaseDeleted  LeaseReason = "deleted"   // the semaphore does not exist
+	LeaseNotHeld  LeaseReason = "not_held"  // the grant was released, or has expired
+)
+
 // lease is the client's conservative view of a lease. Points in time are values of Client.now.
 // models/leases.pml checks that it ends before the lease on the server does.
 type lease struct {
 	start  time.Duration // read before the request was sent, so never later than the start on the server
-	length time.Duration // as granted, or Forever
+	length time.Duration // as granted, or Forever; 0 if a renewal has found the grant gone
+	reason LeaseReason
+}
+
+// notHeldError returns the reason for the loss of a permit whose renewal got a lease of 0.
+func notHeldError(reason LeaseReason) error {
+	if reason == LeaseMaxHold {
+		return fmt.Errorf("%w: %w", ErrNotHeld, ErrMaxHold)
+	}
+	return fmt.Errorf("%w (%s)", ErrNotHeld, reason)
 }
 
 // deadline returns when the permit ends on the client.

@@ -129,16 +129,22 @@ func wantEqual[T comparable](t testing.TB, what string, got, want T) {
 
 // Replies for scripted servers.
 const (
-	granted   = "*5\r\n$1\r\nh\r\n:7\r\n:0\r\n:60000\r\n:0\r\n"
-	replayed  = "*5\r\n$1\r\nh\r\n:6\r\n:0\r\n:60000\r\n:1\r\n"
+	granted   = "*6\r\n$1\r\nh\r\n:7\r\n:0\r\n:60000\r\n:0\r\n+none\r\n"
+	replayed  = "*6\r\n$1\r\nh\r\n:6\r\n:0\r\n:60000\r\n:1\r\n+none\r\n"
 	zero      = ":0\r\n"
 	one       = ":1\r\n"
-	minute    = ":60000\r\n"
+	minute    = "*2\r\n:60000\r\n+none\r\n"
+	notHeld   = "*2\r\n:0\r\n+not_held\r\n"
 	denied    = "-NOPERM not allowed\r\n"
 	conflict  = "-CONFLICT another change came first\r\n"
 	down      = "-CLUSTERDOWN no leader\r\n"
 	uncertain = "-UNCERTAIN outcome unknown\r\n"
 )
+
+// renewed returns a reply to SEM.RENEW.
+func renewed(length time.Duration, reason LeaseReason) string {
+	return fmt.Sprintf("*2\r\n:%d\r\n+%s\r\n", length.Milliseconds(), reason)
+}
 
 // scripted starts a server that sends the given replies in order, and then repeats the last one.
 func scripted(t *testing.T, replies ...string) *testutil.Server {

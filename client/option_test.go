@@ -21,7 +21,7 @@ func TestRequestSendsOnlyGivenOptions(t *testing.T) {
 		if r.owner != "" {
 			r.owner = "me"
 		}
-		wantEqual(t, "command", fmt.Sprint(r.args(r.timeout, "tag")), "[SEM.ACQUIRE s HOLDER h RETRYAFTER"+want+"]")
+		wantEqual(t, "command", fmt.Sprint(r.args(r.timeout, "tag")), "[SEM.ACQUIRE s HOLDER h RETRYAFTER REASON"+want+"]")
 	}
 }
 

@@ -113,6 +113,10 @@ func (p *Permit) Remaining() time.Duration {
 // Lease returns the lease duration that the server last granted, or Forever.
 func (p *Permit) Lease() time.Duration { return p.state.renewer.current().lease.length }
 
+// LeaseReason says what has shortened that lease. With LeaseMaxHold, no renewal will extend it, unless the semaphore's
+// MAXHOLD is raised.
+func (p *Permit) LeaseReason() LeaseReason { return p.state.renewer.current().lease.reason }
+
 // RenewErr returns the error of the latest renewal, or nil if it succeeded.
 // The client keeps retrying, and the permit stays valid, until Remaining reaches 0.
 func (p *Permit) RenewErr() error { return p.state.renewer.current().err }

@@ -28,9 +28,8 @@ type permitState struct {
 	cancel     context.CancelCauseFunc
 	lostSignal chan struct{} // closed when lost is set
 
-	renewer      *renewer
-	renewalLease time.Duration // the lease to ask for, or 0 to let the server choose; only renew uses it
-	renewerDone  chan struct{} // closed when no renewal is in flight, and none will follow
+	renewer     *renewer
+	renewerDone chan struct{} // closed when no renewal is in flight, and none will follow
 
 	mu    sync.Mutex
 	lost  error // nil or a *LostError
@@ -52,14 +51,13 @@ type permitState struct {
 // newPermitState starts to renew a grant. If outage is not nil, the grant is a placeholder.
 func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage error) *permitState {
 	s := &permitState{
-		client:       c,
-		request:      r,
-		grant:        g,
-		outage:       outage,
-		lostSignal:   make(chan struct{}),
-		renewalLease: r.lease, // sent with each renewal, in case another client has changed the lease
-		renewerDone:  make(chan struct{}),
-		unguarded:    outage != nil,
+		client:      c,
+		request:     r,
+		grant:       g,
+		outage:      outage,
+		lostSignal:  make(chan struct{}),
+		renewerDone: make(chan struct{}),
+		unguarded:   outage != nil,
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.renewer = newRenewer(g.lease, c.alarms, s.renew)
@@ -91,10 +89,12 @@ func (s *permitState) renew(ctx context.Context) (lease, error) {
 		return lease{}, err
 	}
 
+	// The renewal names no length. A late copy of one that did could shorten a lease that was set after it.
+	args := renewArgs(s.request.name, s.request.holder, s.grant.token, 0)
+
 	// The round trip has no timeout, because a second renewal would only queue behind this one on the same
 	// connection. If the server does not answer, the health check fails the connection, which ends the call.
 	renewed := lease{start: s.client.now()}
-	args := renewArgs(s.request.name, s.request.holder, s.grant.token, s.renewalLease)
 	replies, err := conn.roundTrip(context.Background(), immediate, args)
 	if err != nil {
 		return lease{}, unavailable(err)
@@ -103,10 +103,7 @@ func (s *permitState) renew(ctx context.Context) (lease, error) {
 		return lease{}, unavailable(err)
 	}
 
-	err = decode(replies[0], &renewed.length)
-	if isBadArgument(err) {
-		s.renewalLease = 0 // the semaphore's MAXLEASE was lowered, so let the server choose from now on
-	}
+	err = decode(replies[0], tuple{&renewed.length, &renewed.reason})
 	return renewed, err
 }
 
@@ -307,11 +304,11 @@ func (s *permitState) releaseAsync() {
 
 // releaseAt finishes Permit.ReleaseAt.
 func (s *permitState) releaseAt(ctx context.Context, t time.Time) error {
-	renew := func(length time.Duration) (time.Duration, error) {
+	renew := func(length time.Duration) (Renewal, error) {
 		// Unlike Client.Renew, this is repeated although it names a length. It is the permit's last command, so a late
 		// copy only delays the end.
 		args := renewArgs(s.request.name, s.request.holder, s.grant.token, length)
-		return query[time.Duration](ctx, s.client, idempotent, args...)
+		return query[Renewal](ctx, s.client, idempotent, args...)
 	}
 
 	for {
@@ -322,16 +319,16 @@ func (s *permitState) releaseAt(ctx context.Context, t time.Time) error {
 
 		// Wait for a renewal that is still in flight, or it could overwrite the lease that is set here.
 		<-s.renewerDone
-		granted, err := renew(rest)
+		renewed, err := renew(rest)
 		tooLong := isBadArgument(err)
 		if tooLong {
-			granted, err = renew(0) // keeps the previous duration
+			renewed, err = renew(0) // keeps the previous duration
 		}
 		if err != nil {
 			return fmt.Errorf("extend the permit for %q: %w", s.request.name, err)
 		}
-		if granted == 0 {
-			s.markLost(ErrNotHeld)
+		if renewed.Lease == 0 {
+			s.markLost(notHeldError(renewed.Reason))
 			return s.lostErr()
 		}
 		if !tooLong {
@@ -340,7 +337,7 @@ func (s *permitState) releaseAt(ctx context.Context, t time.Time) error {
 
 		// No allowed lease reaches t yet. Try again when the next renewal is due.
 		select {
-		case <-time.After(min(granted, rest) / 3):
+		case <-time.After(min(renewed.Lease, rest) / 3):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-s.client.ctx.Done():

@@ -35,10 +35,9 @@ type renewer struct {
 
 // leaseStatus is what the client knows about a lease.
 type leaseStatus struct {
-	lease    lease         // from the grant or the latest successful renewal
-	longest  time.Duration // the longest lease that the server has granted so far
-	renewing bool          // a renewal was started, and none has succeeded since
-	err      error         // why the latest renewal failed. Invariant: nil unless renewing is set.
+	lease    lease // from the grant or the latest successful renewal
+	renewing bool  // a renewal was started, and none has succeeded since
+	err      error // why the latest renewal failed. Invariant: nil unless renewing is set.
 }
 
 // renewal is the result of one attempt.
@@ -48,7 +47,7 @@ type renewal struct {
 }
 
 func newRenewer(granted lease, clock *alarmClock, renew func(context.Context) (lease, error)) *renewer {
-	return &renewer{clock: clock, renew: renew, status: leaseStatus{lease: granted, longest: granted.length}}
+	return &renewer{clock: clock, renew: renew, status: leaseStatus{lease: granted}}
 }
 
 // start renews the lease until it is lost or stop is called. The end of ctx is a loss too, with the cause as its reason.
@@ -151,11 +150,10 @@ func (r *renewer) renewOnce(ctx context.Context) error {
 		case result.lease.length > 0:
 			r.recordSuccess(result.lease)
 			return nil
-		default: // the server says that the permit is not held
-			if status.nearMaxHold() {
-				return ErrMaxHold
-			}
-			return ErrNotHeld
+		case status.reachedMaxHold(r.clock.now()):
+			return ErrMaxHold // the grant has expired as announced, and this process was too slow to notice it first
+		default:
+			return notHeldError(result.lease.reason)
 		}
 	}
 	return context.Cause(ctx)
@@ -185,7 +183,7 @@ func (r *renewer) recordFailure(err error) {
 func (r *renewer) recordSuccess(renewed lease) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.status = leaseStatus{lease: renewed, longest: max(r.status.longest, renewed.length)}
+	r.status = leaseStatus{lease: renewed}
 }
 
 // expiryError returns why the lease has run out, or nil if it has not.
@@ -193,16 +191,16 @@ func (s leaseStatus) expiryError(now time.Duration) error {
 	switch {
 	case now < s.lease.deadline():
 		return nil
+	case s.reachedMaxHold(now):
+		return ErrMaxHold // even if a renewal has failed, because none could have extended the lease
 	case s.err != nil:
 		return fmt.Errorf("%w: %w", ErrNotRenewed, s.err)
-	case s.nearMaxHold():
-		return ErrMaxHold
 	default:
 		return ErrNotRenewed
 	}
 }
 
-// nearMaxHold guesses whether the permit is about to reach the semaphore's maximum hold time (MAXHOLD). The
-// server does not announce that, but it shortens any lease that would last beyond it. So the sign is a lease
-// that is more than 1% shorter than an earlier one.
-func (s leaseStatus) nearMaxHold() bool { return s.lease.length < s.longest-s.longest/100 }
+// reachedMaxHold reports whether the lease has run out, and the server has said that it ends at MAXHOLD.
+func (s leaseStatus) reachedMaxHold(now time.Duration) bool {
+	return s.lease.reason == LeaseMaxHold && now >= s.lease.deadline()
+}

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -20,6 +22,7 @@ func TestRenewer(t *testing.T) {
 	for name, tt := range map[string]struct {
 		reply    func(now time.Duration) time.Duration // a lease, fail or hang
 		suspend  time.Duration                         // after the first second
+		maxHold  time.Duration                         // or 0
 		want     error
 		from, to time.Duration // when the renewals end
 		attempts int           // 0 means any number
@@ -36,9 +39,7 @@ func TestRenewer(t *testing.T) {
 			}
 			return length
 		}},
-		"MAXHOLD": {want: ErrMaxHold, from: 59 * time.Second, to: time.Minute - 1, reply: func(now time.Duration) time.Duration {
-			return min(length, time.Minute-now)
-		}},
+		"MAXHOLD": {reply: always(length), maxHold: time.Minute, want: ErrMaxHold, from: 59 * time.Second, to: time.Minute - 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -52,7 +53,11 @@ func TestRenewer(t *testing.T) {
 				clock := newAlarmClock(now)
 				r := newRenewer(lease{length: length}, clock, func(ctx context.Context) (lease, error) {
 					attempts++
-					l := lease{now(), tt.reply(now())}
+					l := lease{start: now(), length: tt.reply(now()), reason: LeaseNone}
+					if tt.maxHold > 0 && l.start+l.length > tt.maxHold {
+						l.length = tt.maxHold - l.start
+						l.reason = LeaseMaxHold
+					}
 					if l.length == hang {
 						<-ctx.Done()
 					}
@@ -91,27 +96,24 @@ func TestRenewer(t *testing.T) {
 	}
 }
 
-func TestRenewalRecoversFromErrorReply(t *testing.T) {
-	for reply, want := range map[string]string{
-		down:                  "SEM.RENEW s h LEASE 60000 TOKEN 7",
-		"-ERR MAXLEASE x\r\n": "SEM.RENEW s h TOKEN 7",
-	} {
-		t.Run(strings.Fields(reply[1:])[0], func(t *testing.T) {
-			t.Parallel()
-			s := scripted(t, granted, reply, ":50000\r\n")
-			c, advance := connectWithClock(t, s.Addr())
-			p := acquire(t, c, Holder("h"), Lease(time.Minute))
-			advance(20 * time.Second)
-			testutil.Until(t, "the lease is renewed", func() bool { return p.Lease() == 50*time.Second })
-			wantEqual(t, "retry", s.Commands()[2], want)
-		})
+func TestRenewalNamesNoLengthAndRecoversFromErrorReply(t *testing.T) {
+	t.Parallel()
+	s := scripted(t, granted, down, renewed(time.Hour, LeaseNone))
+	c, advance := connectWithClock(t, s.Addr())
+	p := acquire(t, c, Holder("h"), Lease(time.Minute))
+
+	advance(20 * time.Second)
+
+	testutil.Until(t, "the lease is renewed", func() bool { return p.Lease() == time.Hour })
+	for _, got := range s.Commands()[1:] {
+		wantEqual(t, "renewal", got, "SEM.RENEW s h TOKEN 7 REASON")
 	}
 }
 
 func TestRenewedLeaseStartsBeforeRequest(t *testing.T) {
 	var advance func(time.Duration)
 	ready := make(chan struct{})
-	replies := testutil.Replies(granted, ":3600000\r\n")
+	replies := testutil.Replies(granted, renewed(time.Hour, LeaseNone))
 	c, advance := connectWithClock(t, testutil.Serve(t, func(args []string) string {
 		<-ready
 		if args[0] == "SEM.RENEW" {
@@ -132,7 +134,12 @@ func TestRenewedLeaseStartsBeforeRequest(t *testing.T) {
 
 // The work may poll Err, and so see the end of the lease before the renewer does.
 func TestErrGivesTheSameReasonAsTheRenewer(t *testing.T) {
-	for reply, want := range map[string]error{":50000\r\n": ErrMaxHold, "-NOPERM x\r\n": &Error{Code: "NOPERM"}} {
+	for reply, want := range map[string]error{
+		renewed(50*time.Second, LeaseMaxHold):  ErrMaxHold,
+		renewed(50*time.Second, LeaseMaxLease): ErrNotRenewed,
+		renewed(50*time.Second, "unknown"):     ErrNotRenewed,
+		denied:                                 errNoPermission,
+	} {
 		c, advance := connectWithClock(t, scripted(t, granted, reply).Addr())
 		p := acquire(t, c)
 		advance(20 * time.Second)
@@ -142,4 +149,105 @@ func TestErrGivesTheSameReasonAsTheRenewer(t *testing.T) {
 
 		wantErr(t, p.Err(), want)
 	}
+}
+
+// The MAXHOLD passes only on the client's clock, so the test does not wait for it.
+func TestReasonOfALossComesFromTheServer(t *testing.T) {
+	t.Parallel()
+	const length = 90 * time.Second
+	resize := func(f *fixture, settings Settings) {
+		_, err := f.direct.Resize(f.Context(), "s", 1, settings)
+		wantErr(f, err, nil)
+	}
+	release := func(f *fixture, _ func(time.Duration)) {
+		_, err := f.direct.ForceRelease(f.Context(), "s", "h", AnyToken)
+		wantErr(f, err, nil)
+	}
+
+	for name, tt := range map[string]struct {
+		maxHold time.Duration
+		end     func(f *fixture, advance func(time.Duration))
+		want    []error
+		text    string
+	}{
+		"a MAXHOLD below the first lease": {
+			maxHold: 80 * time.Second,
+			end:     func(_ *fixture, advance func(time.Duration)) { advance(length) },
+			want:    []error{ErrMaxHold},
+		},
+		"a release shortly before MAXHOLD": {maxHold: 80 * time.Second, end: release, want: []error{ErrNotHeld}, text: "not_held"},
+		"a lower MAXHOLD": {
+			end: func(f *fixture, _ func(time.Duration)) {
+				resize(f, Settings{MaxHold: new(time.Millisecond)})
+				time.Sleep(2 * time.Millisecond)
+			},
+			want: []error{ErrNotHeld, ErrMaxHold},
+		},
+		"a takeover": {
+			end:  func(f *fixture, _ func(time.Duration)) { acquire(f, f.direct, Holder("h"), Takeover()) },
+			want: []error{ErrNotHeld},
+			text: "replaced",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := setup(t)
+			resize(f, Settings{MaxHold: &tt.maxHold})
+			c, advance := connectWithClock(t, f.addr)
+			p := acquire(t, c, Holder("h"), Lease(length))
+
+			tt.end(f, advance)
+			advance(length / 3)
+
+			wantLoss(t, p, tt.want...)
+			if !strings.Contains(p.Err().Error(), tt.text) {
+				t.Errorf("error = %q, want it to mention %s", p.Err(), tt.text)
+			}
+		})
+	}
+}
+
+// wantLoss waits until the permit is lost, and checks that the error matches only the given reasons.
+func wantLoss(t *testing.T, p *Permit, want ...error) {
+	t.Helper()
+	testutil.Until(t, "the permit is lost", func() bool { return p.Err() != nil })
+	for _, reason := range []error{ErrNotHeld, ErrNotRenewed, ErrMaxHold} {
+		if errors.Is(p.Err(), reason) != slices.Contains(want, reason) {
+			t.Fatalf("error = %q, want %q", p.Err(), want)
+		}
+	}
+}
+
+func TestLeaseFollowsMaxLeaseDownAndUp(t *testing.T) {
+	f := setup(t)
+	c, advance := connectWithClock(t, f.addr)
+	p := acquire(t, c, Lease(time.Minute))
+
+	for _, tt := range []struct {
+		maxLease time.Duration
+		want     Renewal
+	}{
+		{50 * time.Second, Renewal{50 * time.Second, LeaseMaxLease}},
+		{time.Hour, Renewal{time.Minute, LeaseNone}},
+	} {
+		_, err := f.direct.Resize(t.Context(), "s", 1, Settings{MaxLease: &tt.maxLease})
+		wantErr(t, err, nil)
+
+		advance(20 * time.Second)
+
+		testutil.Until(t, "the lease changes", func() bool { return p.Lease() == tt.want.Lease })
+		wantEqual(t, "reason", p.LeaseReason(), tt.want.Reason)
+	}
+}
+
+func TestFailedRenewalDoesNotHideMaxHold(t *testing.T) {
+	t.Parallel()
+	c, advance := connectWithClock(t, scripted(t, strings.Replace(granted, "none", "max_hold", 1), down).Addr())
+	p := acquire(t, c, FailOpen())
+	advance(20 * time.Second)
+	testutil.Until(t, "a renewal fails", func() bool { return p.RenewErr() != nil })
+
+	advance(time.Minute)
+
+	wantLoss(t, p, ErrMaxHold)
+	wantErr(t, context.Cause(p.Context()), ErrMaxHold)
 }

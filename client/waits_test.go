@@ -245,10 +245,10 @@ func TestNewRequestDoesNotOvertakeRetry(t *testing.T) {
 		tryOnce(t, ws, "s", "second")
 		tryOnce(t, ws, "other", "third")
 
-		wantEqual(t, "during the backoff", fmt.Sprint(server.received()), "[[SEM.ACQUIRE other HOLDER third RETRYAFTER]]")
+		wantEqual(t, "during the backoff", fmt.Sprint(server.received()), "[[SEM.ACQUIRE other HOLDER third RETRYAFTER REASON]]")
 		time.Sleep(retryDelay)
 		wantEqual(t, "after it", fmt.Sprint(server.received()),
-			"[[SEM.ACQUIRE s HOLDER first RETRYAFTER] [SEM.ACQUIRE s HOLDER second RETRYAFTER]]")
+			"[[SEM.ACQUIRE s HOLDER first RETRYAFTER REASON] [SEM.ACQUIRE s HOLDER second RETRYAFTER REASON]]")
 	})
 }
 

@@ -158,5 +158,15 @@ func wireGrant(p *client.Permit) wire.Grant {
 		LeaseMS:  millis(p.Lease()),
 		Replayed: p.Replayed(),
 		Slots:    slots,
+
+		LeaseReason: wireReason(p.LeaseReason()),
 	}
+}
+
+// wireReason is like [wire.LeaseReason], for the client's type.
+func wireReason(reason client.LeaseReason) string {
+	if reason == client.LeaseNone {
+		return ""
+	}
+	return string(reason)
 }

@@ -48,19 +48,26 @@ func (opts *renewOptions) run(ctx context.Context, c *client.Client, out *printe
 	if opts.persist {
 		lease = client.Forever
 	}
-	granted, err := c.Renew(ctx, opts.name, opts.holder, opts.token, lease)
+	renewal, err := c.Renew(ctx, opts.name, opts.holder, opts.token, lease)
 	if err != nil {
 		return err
 	}
 
-	o := object{{"semaphore", opts.name}, {"holder", opts.holder}, {"renewed", granted != 0}}
-	o = o.with(wire.Renewal{LeaseMS: millis(granted)})
-	switch granted {
+	o := object{{"semaphore", opts.name}, {"holder", opts.holder}, {"renewed", renewal.Lease != 0}}
+	o = o.with(wire.Renewal{LeaseMS: millis(renewal.Lease), LeaseReason: wireReason(renewal.Reason)})
+
+	// Name the reason, unless it says nothing new.
+	var reason string
+	if renewal.Reason != client.LeaseNone && renewal.Reason != client.LeaseNotHeld {
+		reason = " (" + termtext.Quote(string(renewal.Reason)) + ")"
+	}
+
+	switch renewal.Lease {
 	case 0:
-		return out.printNegative(exitRejected, o, notHeld(opts.holder, opts.token))
+		return out.printNegative(exitRejected, o, notHeld(opts.holder, opts.token)+reason)
 	case client.Forever:
 		return out.print(o, "renewed; never expires")
 	default:
-		return out.print(o, "renewed; expires in "+termtext.FormatDuration(granted))
+		return out.print(o, "renewed; expires in "+termtext.FormatDuration(renewal.Lease)+reason)
 	}
 }

@@ -175,8 +175,8 @@ func TestRestoreUnderLoadSurvivesALeaderCrash(t *testing.T) {
 	if err := <-waited; err != nil {
 		t.Errorf("the waiter got %v, want the permit that the restore has freed", err)
 	}
-	if lease, err := c.Renew(ctx, "lock", replaced.Holder(), replaced.Token(), 0); lease != 0 || err != nil {
-		t.Errorf("the replaced holder has renewed for %v (%v)", lease, err)
+	if renewal, err := c.Renew(ctx, "lock", replaced.Holder(), replaced.Token(), 0); renewal.Lease != 0 || err != nil {
+		t.Errorf("the replaced holder has renewed for %v (%v)", renewal.Lease, err)
 	}
 	load.awaitProgress(t)
 	load.stop()
