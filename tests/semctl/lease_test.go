@@ -170,6 +170,47 @@ func TestRevokedPermit(t *testing.T) {
 	}
 }
 
+// Whatever ends the permit, the job gets the stop signal and time to act on it. Only MAXHOLD is reported as such.
+func TestGracePeriodAndReasonWhenPermitEnds(t *testing.T) {
+	t.Parallel()
+	const cleansUp = "trap 'sleep 0.1; echo cleaned up; exit 0' TERM; " + untilDone
+	awaitRenewals := func(s *server, n int64) { s.await("renewals", s.info()["renewals"]+n) }
+
+	for name, tt := range map[string]struct {
+		maxHold   int // in milliseconds, or 0
+		end       func(s *server)
+		isMaxHold bool
+	}{
+		"a release after MAXLEASE was lowered": {end: func(s *server) {
+			s.do("SEM.RESIZE", "jobs", 1, "LEASE", 6000, "MAXLEASE", 6000)
+			awaitRenewals(s, 2)
+			s.do("SEM.RELEASE", "jobs", "w", "FORCE")
+		}},
+		"a release shortly before MAXHOLD": {maxHold: 11000, end: func(s *server) {
+			awaitRenewals(s, 1)
+			s.do("SEM.RELEASE", "jobs", "w", "FORCE")
+		}},
+		"MAXHOLD":                       {maxHold: 10000, end: func(*server) {}, isMaxHold: true},
+		"MAXHOLD below the first lease": {maxHold: 6000, end: func(*server) {}, isMaxHold: true},
+		"MAXHOLD was lowered":           {end: func(s *server) { s.do("SEM.RESIZE", "jobs", 1, "MAXHOLD", 1) }, isMaxHold: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := start(t)
+			s.do("SEM.RESIZE", "jobs", 1, "MAXHOLD", tt.maxHold)
+			p := job(t, s.Addr, "--holder w --lease 9s --grace 2s", cleansUp).start()
+			p.readPID("pid")
+
+			tt.end(s)
+
+			p.wantExit(76).awaitOutput("cleaned up")
+			if got := p.output.Count("MAXHOLD") > 0; got != tt.isMaxHold {
+				t.Errorf("got %q; MAXHOLD is mentioned: %v, want %v", &p.output, got, tt.isMaxHold)
+			}
+		})
+	}
+}
+
 func TestRenewalUsesRotatedClientCertificate(t *testing.T) {
 	t.Parallel()
 	serverCert, clientCert := testutil.NewAuthority(t).Issue(t, "127.0.0.1"), testutil.NewAuthority(t).Issue(t, "me")

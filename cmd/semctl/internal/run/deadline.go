@@ -44,22 +44,26 @@ func MaxGrace(lease time.Duration) time.Duration {
 	return max(0, min(lease/2, spare)).Truncate(time.Millisecond)
 }
 
+// fit shortens grace and lead if the server now grants a shorter lease, for example after MAXLEASE was lowered. Otherwise
+// the job could be signaled before the next renewal is even due.
+func (d *deadline) fit(lease time.Duration, reason client.LeaseReason) {
+	// No renewal extends a lease that ends at MAXHOLD, so the job can use all of it for its grace period.
+	if reason == client.LeaseMaxHold {
+		return
+	}
+	d.grace = min(d.grace, MaxGrace(lease))
+	d.lead = min(d.lead, killLead(lease))
+}
+
 // update records the permit's remaining time, or the error with which it was lost. It returns the
 // current phase and the time until the next one.
 func (d *deadline) update(now time.Time, remaining time.Duration, lost error) (phase, time.Duration) {
 	switch {
 	case lost == nil:
-		end := now.Add(remaining)
-		shortenedBy := d.end.Sub(end)
-		if shortenedBy > d.grace+d.lead {
-			// The server has granted a much shorter lease, for example after MAXLEASE was lowered. Scale grace
-			// and lead to the new lease, or the job could be signaled before the next renewal is even due.
-			*d = newDeadline(remaining, d.grace)
-		}
-		d.end = end
+		d.end = now.Add(remaining)
 	case errors.Is(lost, client.ErrNotHeld):
-		// The permit was revoked, for example by "semctl release". The job still gets its grace period, but not
-		// beyond the time at which the permit would have ended anyway.
+		// The permit was revoked, for example by "semctl release" or by a lower MAXHOLD. The job still gets its grace
+		// period, but not beyond the time at which the permit would have ended anyway.
 		d.end = now.Add(min(d.end.Sub(now), d.grace+d.lead))
 	default:
 		d.end = now // the lease has run out, or cannot be renewed any more

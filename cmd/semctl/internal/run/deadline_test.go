@@ -20,10 +20,6 @@ func TestDeadlinePhases(t *testing.T) {
 			{5000 * ms, 251 * ms, nil, phaseStop}, {5001 * ms, 250 * ms, nil, phaseKill},
 		},
 		"renewed during the grace period": {{0, 2 * s, nil, phaseStop}, {1 * s, 30 * s, nil, phaseRun}},
-		"MAXLEASE lowered": {
-			{0, 20 * s, nil, phaseRun}, {0, 3 * s, nil, phaseRun}, {1 * s, 2 * s, nil, phaseRun},
-			{2 * s, 1 * s, nil, phaseStop}, {2950 * ms, 50 * ms, nil, phaseKill},
-		},
 		"revoked": {
 			{0, 20 * s, nil, phaseRun}, {0, 0, client.ErrNotHeld, phaseStop},
 			{4 * s, 0, client.ErrNotHeld, phaseStop}, {5 * s, 0, client.ErrNotHeld, phaseKill},
@@ -36,6 +32,31 @@ func TestDeadlinePhases(t *testing.T) {
 			if got, _ := d.update(start.Add(step.at), step.remaining, step.lost); got != step.want {
 				t.Errorf("%s, at %v: got phase %d, want %d", name, step.at, got, step.want)
 			}
+		}
+	}
+}
+
+func TestDeadlineFollowsAShorterLease(t *testing.T) {
+	const s = time.Second
+	for name, tt := range map[string]struct {
+		lease  time.Duration // after 10 s of a lease of 30 s
+		reason client.LeaseReason
+		want   phase // when the next renewal is due
+	}{
+		"MAXLEASE is far lower":                {3 * s, client.LeaseMaxLease, phaseRun},
+		"MAXLEASE is lower, and the end stays": {20 * s, client.LeaseMaxLease, phaseRun},
+		"another client has set a length":      {3 * s, client.LeaseNone, phaseRun},
+		"MAXHOLD is near":                      {20 * s, client.LeaseMaxHold, phaseStop},
+	} {
+		start := time.Now()
+		d := newDeadline(30*s, 14*s)
+		d.update(start, 30*s, nil)
+
+		d.fit(tt.lease, tt.reason)
+		d.update(start.Add(10*s), tt.lease, nil)
+
+		if got, _ := d.update(start.Add(10*s+tt.lease/3), tt.lease*2/3, nil); got != tt.want {
+			t.Errorf("%s: got phase %d, want %d", name, got, tt.want)
 		}
 	}
 }

@@ -42,6 +42,12 @@ func (g *guard) update() (untilNextPhase time.Duration) {
 	remaining := g.remaining()
 	lost := g.permit.Err()
 
+	// A renewal can arrive between these calls too. The lease must not be older than the remaining time, nor the reason
+	// older than the lease. Otherwise the job could be signaled too early, or lose its grace period before MAXHOLD.
+	lease := g.permit.Lease()
+	reason := g.permit.LeaseReason()
+	g.deadline.fit(lease, reason)
+
 	reasonToStop := lost
 	if g.failedOpen {
 		reasonToStop = context.Cause(g.permit.Context()) // every loss, except one to an outage
@@ -74,4 +80,21 @@ func (g *guard) warnRenewal() {
 		g.report.printf(event{Event: "unrenewed", RemainingMS: left.Milliseconds(), Error: err.Error()},
 			"cannot renew the lease, which expires in %s: %v", termtext.FormatDuration(left), err)
 	}
+}
+
+// warnEnding reports that the job is asked to stop. If the permit is lost already, update has reported that instead.
+func (g *guard) warnEnding() {
+	left := g.permit.Remaining()
+	if left == 0 {
+		return
+	}
+	g.warned = true
+
+	e := event{Event: "ending", RemainingMS: left.Milliseconds()}
+	what := "lease expires"
+	if reason := g.permit.LeaseReason(); reason == client.LeaseMaxHold {
+		e.LeaseReason = string(reason)
+		what = "the permit reaches the maximum hold time (MAXHOLD)"
+	}
+	g.report.printf(e, "%s in %s; asking the command to stop", what, termtext.FormatDuration(left))
 }

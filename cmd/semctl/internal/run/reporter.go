@@ -28,6 +28,7 @@ type event struct {
 	Token       int64            `json:"token,omitempty"`
 	Slots       []wire.SlotRange `json:"slots,omitempty"`
 	RemainingMS int64            `json:"remaining_ms,omitempty"`
+	LeaseReason string           `json:"lease_reason,omitempty"`
 	PID         int              `json:"pid,omitempty"`
 	Position    int64            `json:"position,omitempty"`
 	Waiters     int64            `json:"waiters,omitempty"`

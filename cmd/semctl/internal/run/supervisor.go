@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
 const (
@@ -191,11 +190,7 @@ func (s *supervisor) enforce(g *guard) {
 		g.report.printf(event{Event: "killed"}, "killed the command, which must not outlive its permit")
 	case s.cfg.OnLost != Keep && s.phase == phaseRun:
 		s.send(s.cfg.Signal, syscall.SIGCONT) // a stopped process cannot handle the signal
-		if left := g.permit.Remaining(); left > 0 {
-			g.warned = true
-			g.report.printf(event{Event: "ending", RemainingMS: left.Milliseconds()},
-				"lease expires in %s; asking the command to stop", termtext.FormatDuration(left))
-		}
+		g.warnEnding()
 	}
 }
 
