@@ -97,7 +97,7 @@ func (r *reconciler) lead(ctx context.Context) error {
 	common, _ := r.list.commonVersions()
 	if common.empty() {
 		r.self.logIfError(slog.LevelError, "incompatible members", errNoCommonVersion)
-		return r.transferToCompatible(ctx)
+		return nil
 	}
 	return r.promoteCaughtUp(ctx)
 }
@@ -122,38 +122,6 @@ func (r *reconciler) promoteCaughtUp(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// transferToCompatible transfers leadership to the voter that shares an entry version with the most
-// members. The target must be strictly better than this node, so leadership cannot go in circles.
-func (r *reconciler) transferToCompatible(ctx context.Context) error {
-	targets, err := r.changer.transferTargets(ctx)
-	if err != nil {
-		return err
-	}
-
-	best := r.self.info()
-	for _, target := range targets {
-		if r.compatibleMembers(target) > r.compatibleMembers(best) {
-			best = target
-		}
-	}
-	if best.ID == r.self.id {
-		return nil
-	}
-	return r.changer.transferTo(ctx, best.ID)
-}
-
-// compatibleMembers counts the members that share an entry version with a node.
-func (r *reconciler) compatibleMembers(node nodeInfo) int {
-	n := 0
-	for _, m := range r.list.report() {
-		shared := node.Versions.intersect(m.Info.Versions)
-		if !shared.empty() {
-			n++
-		}
-	}
-	return n
 }
 
 // rejoin repeats the join request if this node has no leader or is not listed at its address. The node

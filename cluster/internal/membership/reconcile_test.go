@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -125,24 +123,12 @@ func TestMemberToleratesWrongJoinAddress(t *testing.T) {
 	})
 }
 
-func TestLeadershipMovesToMostCompatibleNode(t *testing.T) {
+func TestLeaderReportsMembersWithoutACommonVersion(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newCluster(3)
-		term := n[0].raft.CurrentTerm()
-		upgrade := func(n *node, version int) {
-			n.cfg.Versions = VersionRange{version, version}
-			s.restart(n)
-			settle()
-		}
-		upgrade(n[1], 2)
-		upgrade(n[2], 3)
+		n[1].cfg.Versions = VersionRange{2, 2}
+		s.restart(n[1])
 		s.waitLog(n[0], "no entry version in common")
-		equal(s, "term while no node is better", n[0].raft.CurrentTerm(), term)
-		upgrade(n[2], 2)
-		equal(s, "old leader's state", n[0].raft.State(), raft.Follower)
-		term = n[0].raft.CurrentTerm()
-		settle()
-		equal(s, "term after the transfer", n[0].raft.CurrentTerm(), term)
 	})
 }
 
