@@ -691,7 +691,7 @@ components:
         self: {type: boolean}
         client_address: {type: string}
         applied_index: {type: integer, format: int64, description: "-1 if unknown."}
-        reachable: {type: boolean, description: "It has answered in the last three seconds."}
+        reachable: {type: boolean, description: "It runs, and its role is neither unreachable nor unknown."}
         version: {type: string, description: "Empty if unknown."}
         uptime_ms: {type: integer, format: int64, nullable: true, description: "Null unless it is reachable."}
         lag: {type: integer, format: int64, nullable: true, description: "Log entries that it is behind the leader. Null if unknown."}

@@ -125,7 +125,8 @@ func checkQuorum(voters []string, live map[string]nodeInfo) error {
 		}
 	}
 	if available <= len(voters)/2 {
-		return fmt.Errorf("only %d of %d voters would be reachable, which is not a quorum", available, len(voters))
+		return fmt.Errorf("only %d of %d voters would be available, which is not a quorum; the others are unreachable, starting, shutting down or cannot write to their disks",
+			available, len(voters))
 	}
 	return nil
 }

@@ -78,6 +78,6 @@ func TestDrainingNodeDoesNotCountTowardQuorum(t *testing.T) {
 		settle()
 		equal(s, "draining node is a voter", n[0].describe(j).Voter, false)
 		s.must(n[2].HandOver(s.Context(), ""))
-		s.wantError(errOf(n[0].Remove(s.Context(), n[1].id())), "only 1 of 2 voters would be reachable")
+		s.wantError(errOf(n[0].Remove(s.Context(), n[1].id())), "only 1 of 2 voters would be available")
 	})
 }

@@ -5,7 +5,7 @@
 // parts, each of which uses only the ones listed before it:
 //
 //   - memberList (memberlist.go) caches what each member reports about itself. The leader polls the
-//     members, and followers copy the leader's list.
+//     members, and followers copy the leader's list, or poll too if they get none.
 //   - changer (change.go, join.go, promote.go, remove.go, transfer.go) runs on the leader. It changes
 //     the Raft configuration and transfers leadership.
 //   - bootstrapper (bootstrap.go, form.go, reservation.go) runs on an empty node until the node has

@@ -56,6 +56,7 @@ type node struct {
 	log               testutil.LogBuffer
 	endpoint          *endpoint
 	raft              *raft.Raft
+	leading           *atomic.Bool // the result of Config.IsLeader
 	stopped           chan error
 }
 
@@ -165,7 +166,8 @@ func (s *sim) clone(n *node) *node {
 // listen takes a node as far as answering probes. The returned function starts Raft.
 func (s *sim) listen(n *node) (startRaft func()) {
 	fsm, snapshots, stopped := &configFSM{}, raft.NewInmemSnapshotStore(), make(chan error, 1)
-	var leading atomic.Bool
+	leading := new(atomic.Bool)
+	n.leading = leading
 	e := &endpoint{net: s.net, listen: n.listen, advertise: cmp.Or(n.advertise, n.listen)}
 	cfg := n.cfg
 	cfg.Network, cfg.IsLeader = e, leading.Load

@@ -125,7 +125,7 @@ type absence struct {
 // check logs an error for each member that stays unreachable, and the end of that. Only the leader starts counting, so
 // that the cluster logs one error. Without a leader, all nodes report that they are not ready.
 func (a absences) check(h *peerHealth) {
-	unreachable := func(id string) bool { return h.self.isMember(id) && h.list.get(id).role() == RoleUnreachable }
+	unreachable := func(id string) bool { return h.self.isMember(id) && h.list.get(id).unreachable() }
 	for id, member := range a {
 		if !unreachable(id) {
 			member.End(member.log)

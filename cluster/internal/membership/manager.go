@@ -37,7 +37,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	self := newLocalNode(cfg)
 	client := client{self}
-	list := &memberList{self: self, client: client, records: make(map[string]record)}
+	list := &memberList{self: self, client: client, records: make(map[string]record), polled: time.Now()}
 	list.synced.Store(self.standalone()) // there is nobody to ask
 	m := &Manager{
 		self:         self,

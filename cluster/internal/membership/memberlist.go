@@ -17,6 +17,7 @@ type memberList struct {
 
 	mu      sync.Mutex
 	records map[string]record // by node ID
+	polled  time.Time         // when the last poll ended, or the list was created
 }
 
 // record is what this node knows about a member.
@@ -24,7 +25,10 @@ type record struct {
 	nodeInfo // zero if unknown; only the metadata if loaded from disk
 	// updated is the time of the last contact. Until there is one, it is when the record was created.
 	updated time.Time
-	moved   move // zero unless the member was found at another address than the configured one
+	// missed is set if the member has not answered a poll since then. The age of a record alone proves nothing, because
+	// this node may not have asked, for example while its process was frozen.
+	missed bool
+	moved  move // zero unless the member was found at another address than the configured one
 }
 
 // move records that a member was found at another address than the one in the Raft configuration. Connections then go
@@ -38,7 +42,7 @@ type move struct {
 // role returns the member's Raft role, RoleUnknown or RoleUnreachable.
 func (r record) role() string {
 	switch {
-	case !r.updated.IsZero() && time.Since(r.updated) >= unreachableAfter:
+	case r.unreachable():
 		return RoleUnreachable
 	case !r.running():
 		return RoleUnknown
@@ -46,8 +50,11 @@ func (r record) role() string {
 	return r.Role
 }
 
-// reachable reports whether the member runs, and has answered recently.
-func (r record) reachable() bool { return r.running() && time.Since(r.updated) < unreachableAfter }
+// unreachable reports whether the member was asked in vain, and has not answered for unreachableAfter.
+func (r record) unreachable() bool { return r.missed && time.Since(r.updated) >= unreachableAfter }
+
+// reachable reports whether the member is known to run.
+func (r record) reachable() bool { return r.running() && !r.unreachable() }
 
 // get returns the record of a member. This node's own record is always current.
 func (l *memberList) get(id string) record {
@@ -71,22 +78,35 @@ func (l *memberList) lag(id string) *int64 {
 	return r.Lag
 }
 
-// update stores info that was current at the given time, unless the list has newer info. Info that does not come from
-// a running node, such as the metadata from members.json, is stored only if the member is unknown so far.
+// update stores info that was current at the given time, unless the list has newer info. Mere metadata, such as
+// that from members.json, is stored only if the member is unknown so far.
 func (l *memberList) update(info nodeInfo, at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	r := l.records[info.ID]
-	if r.ID != "" && !info.running() {
+	if r.ID != "" && !info.answered() {
 		return
 	}
-	if r.running() && at.Before(r.updated) {
+	if r.answered() && at.Before(r.updated) {
 		return
 	}
 	r.nodeInfo = info
 	r.updated = at
+	r.missed = false
 	l.records[info.ID] = r
+}
+
+// recordMiss notes that a member has not answered a poll.
+func (l *memberList) recordMiss(id string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	r, known := l.records[id]
+	if known {
+		r.missed = true
+		l.records[id] = r
+	}
 }
 
 // seed stores the metadata of the nodes that are about to form a cluster. It overwrites any records of them from an
@@ -106,9 +126,7 @@ func (l *memberList) recordProbe(node probeResult) bool {
 	if !member || node.Cluster != l.self.cluster() {
 		return false
 	}
-	if node.running() {
-		l.update(node.nodeInfo, time.Now())
-	}
+	l.update(node.nodeInfo, time.Now())
 
 	var moved move
 	if node.dialed != string(s.Address) {
@@ -158,8 +176,9 @@ func (l *memberList) prune() {
 // ctx ends first it returns errTimeout, because a missing answer then says nothing about the member.
 func (l *memberList) poll(ctx context.Context) (map[string]nodeInfo, error) {
 	// Probe both addresses of a member that has moved, because it may have moved back.
+	servers := l.self.servers()
 	var addresses []string
-	for _, s := range l.self.servers() {
+	for _, s := range servers {
 		id := string(s.ID)
 		if id == l.self.id {
 			continue
@@ -183,10 +202,31 @@ func (l *memberList) poll(ctx context.Context) (map[string]nodeInfo, error) {
 	if ctx.Err() != nil {
 		return nil, errTimeout
 	}
+
+	for _, s := range servers {
+		if !live[string(s.ID)].answered() {
+			l.recordMiss(string(s.ID))
+		}
+	}
+	l.mu.Lock()
+	l.polled = time.Now()
+	l.mu.Unlock()
 	return live, nil
 }
 
-// refresh polls the members on the leader, and copies the leader's list on a follower.
+// pollIfDue polls the members, unless that was just done. A node without a list refreshes it many times a second.
+func (l *memberList) pollIfDue(ctx context.Context) {
+	l.mu.Lock()
+	due := time.Since(l.polled) >= l.self.interval()/2 // the shortest pause of sleepJittered
+	l.mu.Unlock()
+
+	if due {
+		_, _ = l.poll(ctx) // fails only if ctx has ended
+	}
+}
+
+// refresh polls the members on the leader, and copies the leader's list on a follower. A node that gets no list asks the
+// members itself, so that it can tell missing nodes from a leader that does not work.
 func (l *memberList) refresh(ctx context.Context) {
 	l.prune()
 
@@ -196,10 +236,14 @@ func (l *memberList) refresh(ctx context.Context) {
 	} else {
 		err = l.copyFromLeader(ctx)
 	}
+	if err != nil {
+		l.pollIfDue(ctx)
+		return
+	}
 
 	// A new node can reach the leader before it has received the configuration. It does not know who the members are
 	// until then, so its list does not count as synced.
-	if err == nil && l.self.isMember(l.self.id) {
+	if l.self.isMember(l.self.id) {
 		l.synced.Store(true)
 	}
 }
@@ -217,6 +261,9 @@ func (l *memberList) copyFromLeader(ctx context.Context) error {
 	}
 	for _, m := range resp.Members {
 		l.update(m.Info, time.Now().Add(-m.Age))
+		if m.Missed {
+			l.recordMiss(m.Info.ID)
+		}
 	}
 	return nil
 }
@@ -226,7 +273,7 @@ func (l *memberList) report() []memberReport {
 	var members []memberReport
 	for _, s := range l.self.servers() {
 		if r := l.get(string(s.ID)); r.ID != "" {
-			members = append(members, memberReport{Info: r.nodeInfo, Age: time.Since(r.updated)})
+			members = append(members, memberReport{Info: r.nodeInfo, Age: time.Since(r.updated), Missed: r.missed})
 		}
 	}
 	return members

@@ -9,8 +9,8 @@ import (
 // Roles of a [Member], in addition to Raft's "follower" and "candidate".
 const (
 	RoleLeader      = "leader"
-	RoleUnreachable = "unreachable" // no contact for three seconds
-	RoleUnknown     = "unknown"     // no contact yet, but too early to call it unreachable
+	RoleUnreachable = "unreachable" // it was asked, and has not answered for three seconds
+	RoleUnknown     = "unknown"     // it is starting, or it is too early to call it unreachable
 
 	roleStarting = "starting" // answers probes, but Raft is not running yet
 )
@@ -68,8 +68,11 @@ type nodeInfo struct {
 	Lag *int64 `json:"lag,omitempty"`
 }
 
+// answered reports whether the info is the node's own answer, and not mere metadata or the zero nodeInfo.
+func (i nodeInfo) answered() bool { return i.Role != "" }
+
 // running reports whether the node runs Raft. It is false for the zero nodeInfo.
-func (i nodeInfo) running() bool { return i.Role != "" && i.Role != roleStarting }
+func (i nodeInfo) running() bool { return i.answered() && i.Role != roleStarting }
 
 // available reports whether the node can count toward a new quorum or take over leadership.
 func (i nodeInfo) available() bool { return i.running() && !i.Draining && !i.Writes.DiskFailing }

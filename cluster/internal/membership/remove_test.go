@@ -67,7 +67,7 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 		s.wantError(errOf(last.Remove(s.Context(), last.id())), "no other voter")
 		n := s.newCluster(3)
 		s.stop(n[2]) // the member list still shows it as reachable
-		s.wantError(errOf(n[0].Remove(s.Context(), n[1].id())), "only 1 of 2 voters would be reachable")
+		s.wantError(errOf(n[0].Remove(s.Context(), n[1].id())), "only 1 of 2 voters would be available")
 	})
 }
 

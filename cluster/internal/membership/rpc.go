@@ -45,8 +45,9 @@ type response struct {
 // memberReport is an entry of the leader's member list. Age is the time since the leader last heard from the member.
 // A timestamp would not do, because the nodes' clocks differ.
 type memberReport struct {
-	Info nodeInfo      `json:"info"`
-	Age  time.Duration `json:"age"`
+	Info   nodeInfo      `json:"info"`
+	Age    time.Duration `json:"age"`
+	Missed bool          `json:"missed,omitempty"` // see record.missed
 }
 
 // client calls other nodes. It is safe for concurrent use.

@@ -21,7 +21,7 @@ type Member struct {
 	ClientAddress string // empty if unknown
 	Applied       int64  // last applied log index; -1 if unknown
 
-	Reachable bool          // it runs, and has answered in the last three seconds
+	Reachable bool          // it runs, and is not RoleUnreachable
 	Version   string        // of its binary; empty if unknown
 	Uptime    time.Duration // 0 unless it is reachable
 	Lag       int64         // log entries that it is behind the leader; -1 if unknown
@@ -144,12 +144,13 @@ func (m *Manager) Ready(hasLeader bool) error {
 	return errNoLeader
 }
 
-// missingQuorum returns an error if too many voters are unreachable to elect a leader.
+// missingQuorum returns an error if too many voters are unreachable to elect a leader. That error sends the operator to a
+// recovery that loses data, so it counts every voter that may be there.
 func (l *memberList) missingQuorum() error {
 	voters := l.self.voters()
 	found := 0
 	for _, id := range voters {
-		if l.get(id).role() != RoleUnreachable {
+		if !l.get(id).unreachable() {
 			found++
 		}
 	}

@@ -53,6 +53,53 @@ func TestReadyReportsMissingQuorum(t *testing.T) {
 	})
 }
 
+// The report of a missing quorum leads to a recovery that loses data.
+func TestNodesThatAnswerAreNeverReportedMissing(t *testing.T) {
+	for name, fault := range map[string]func(s *sim, n []*node) (viewers []*node){
+		"the leader cannot commit": func(_ *sim, n []*node) []*node {
+			n[0].leading.Store(false)
+			settle()
+			return n
+		},
+		"the others are slow to start": func(s *sim, n []*node) []*node {
+			s.stop(n[1:]...)
+			s.listen(n[1])
+			s.listen(n[2])
+			settle()
+			return n[:1]
+		},
+		"this node has not asked": func(_ *sim, n []*node) []*node {
+			n[0].Close() // ends the polls, as a freeze does
+			settle()
+			return n[:1]
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(s *sim) {
+				for _, viewer := range fault(s, s.newCluster(3)) {
+					equal(s, "Ready", viewer.Ready(false), error(errNoLeader))
+					equal(s, "warnings about the quorum", viewer.log.Count("no quorum"), 0)
+					for _, m := range viewer.Members() {
+						equal(s, m.Label+" is unreachable", m.Role == RoleUnreachable, false)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestMissingNodeIsReportedWhileTheLeaderCannotCommit(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		n[0].leading.Store(false)
+		s.stop(n[2])
+		settle()
+		for _, viewer := range n[:2] {
+			equal(s, "role of the stopped node", viewer.describe(n[2]).Role, RoleUnreachable)
+		}
+	})
+}
+
 func TestEntryVersionRisesWithLastUpgrade(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newCluster(3)

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNoTarget means that no voter is available to take over leadership.
-var ErrNoTarget = errors.New("no other voter can be reached")
+var ErrNoTarget = errors.New("no other voter can take over")
 
 // transfer transfers leadership to the member with the given ID or label, or to any voter if name is empty.
 func (c *changer) transfer(ctx context.Context, name string) error {
@@ -35,7 +35,7 @@ func (c *changer) transfer(ctx context.Context, name string) error {
 
 	err = c.transferTo(ctx, id)
 	if errors.Is(err, ErrNoTarget) {
-		return fmt.Errorf("node %s cannot be reached, is shutting down or cannot write to its disk", id)
+		return fmt.Errorf("node %s cannot take over: it is unreachable, starting or shutting down, or cannot write to its disk", id)
 	}
 	return err
 }

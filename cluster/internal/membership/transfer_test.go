@@ -20,7 +20,7 @@ func TestTransfer(t *testing.T) {
 		equal(s, "old leader's state", n[0].raft.State(), raft.Follower)
 		s.wantError(n[1].Transfer(s.Context(), "x"), `no member has the ID or label "x"`)
 		s.stop(n[0])
-		s.wantError(n[1].Transfer(s.Context(), n[0].id()), "cannot be reached")
+		s.wantError(n[1].Transfer(s.Context(), n[0].id()), "cannot take over")
 	})
 }
 
