@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -27,8 +26,6 @@ const (
 	largeState = 256 << 20
 	// snapshotFailurePause is the pause after a snapshot has failed. Each attempt may write the whole state.
 	snapshotFailurePause = 10 * time.Second
-	// snapshotRetryPause is the pause after a snapshot that a membership or leader change has prevented.
-	snapshotRetryPause = 20 * time.Millisecond
 )
 
 var errChangeInProgress = semaphore.Errorf(semaphore.CodeDown, "a membership or leader change is in progress; nothing was changed, so you can retry")
@@ -87,28 +84,4 @@ func (n *Node) takeSnapshot() error {
 		return fmt.Errorf("snapshot: %w", err)
 	}
 	return nil
-}
-
-// retryDuringChange calls take until no change prevents it, or ctx ends.
-func retryDuringChange(ctx context.Context, take func() error) error {
-	for {
-		err := take()
-		if err == nil {
-			return nil
-		}
-		if !isChangeInProgress(err) {
-			return err
-		}
-
-		select {
-		case <-ctx.Done():
-			return errChangeInProgress
-		case <-time.After(snapshotRetryPause):
-		}
-	}
-}
-
-func isChangeInProgress(err error) bool {
-	return errors.Is(err, raft.ErrLeadershipTransferInProgress) ||
-		strings.Contains(err.Error(), "wait until the configuration entry") // Raft exports no error for this
 }

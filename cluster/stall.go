@@ -14,17 +14,12 @@ import (
 )
 
 const (
-	// stallPoll is how often the node checks for progress while entries are in flight, or while it knows no leader.
+	// stallPoll is how often the node checks for progress while entries are in flight.
 	stallPoll = 100 * time.Millisecond
 	// idlePoll is how often watchCommits checks for entries in flight while there are none.
 	idlePoll = 500 * time.Millisecond
 	// maxCommitStall is how long entries or batches may be in flight without a result before a node is not ready.
 	maxCommitStall = 2 * time.Second
-	// failingDiskTimeoutFactor multiplies the election timeout of a node whose disk fails. Raft waits for a random
-	// time of up to twice the timeout. So a factor above two lets a healthy node start its election first.
-	failingDiskTimeoutFactor = 3
-	// maxElectionDoublings is how often the election timeout doubles after elections that have failed.
-	maxElectionDoublings = 3
 )
 
 // writeStatus returns what the other nodes need to know about this node's writes. It does not block.
@@ -59,57 +54,6 @@ func (n *Node) watchCommits(ctx context.Context) {
 		}
 		return stallPoll
 	})
-}
-
-// adjustElectionTimeout lengthens Raft's timeouts while the configured ones would prevent a useful election, until ctx is
-// canceled.
-func (n *Node) adjustElectionTimeout(ctx context.Context) {
-	termWithLeader := n.raft.CurrentTerm() // the last term in which this node knew a leader
-	repeat(ctx, n.raftChanged, func() time.Duration {
-		term := n.raft.CurrentTerm()
-		_, leader := n.raft.LeaderWithID()
-		if leader != "" {
-			termWithLeader = term
-		}
-
-		timeout := n.cfg.ElectionTimeout
-		switch {
-		case n.raft.State() == raft.Leader:
-			// A leader derives its heartbeat interval from the timeout, so it needs the configured one.
-		case n.store.Health() != nil:
-			// A node with a full disk can often still store its vote. It would win, fail to write its first entry,
-			// step down and win again. So let the others go first. The node must not stay out altogether: if all disks
-			// were full, only a new leader's write would show that they have space again.
-			timeout *= failingDiskTimeoutFactor
-		case term > termWithLeader+1:
-			// An election takes about ten flushes in a row. If all disks are slow, each one would time out just before
-			// it succeeds, so back off. A partition does not get here, because a failed pre-vote starts no term.
-			failedElections := term - termWithLeader - 1
-			timeout <<= min(failedElections, maxElectionDoublings)
-		}
-
-		err := n.reloadRaft(func(cfg *raft.ReloadableConfig) {
-			cfg.HeartbeatTimeout = timeout
-			cfg.ElectionTimeout = timeout
-		})
-		if err != nil {
-			n.cfg.Logger.Error("cannot set the election timeout", "error", err)
-		}
-
-		if leader == "" {
-			return stallPoll // Raft's observers do not learn of a failed election
-		}
-		return n.cfg.ElectionTimeout / 2 // soon enough for a disk that fails just as the leader does
-	})
-}
-
-// reloadRaft changes some of Raft's settings, and leaves the others as they are.
-func (n *Node) reloadRaft(change func(*raft.ReloadableConfig)) error {
-	n.reloadMu.Lock()
-	defer n.reloadMu.Unlock()
-	cfg := n.raft.ReloadableConfig()
-	change(&cfg)
-	return n.raft.ReloadConfig(cfg)
 }
 
 // stalledLeader hands leadership to another node when this node's disk hangs, and later ends the process.

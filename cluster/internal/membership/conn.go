@@ -73,21 +73,3 @@ func (m *Manager) dial(ctx context.Context, purpose transport.Purpose, id, addre
 func (m *Manager) Observe(id raft.ServerID, address raft.ServerAddress, err error) {
 	m.health.observe(string(id), plainAddress(string(address)), err)
 }
-
-// MayAwaitReturn reports whether Raft's replication to a follower may block until that follower is back.
-// See [transport.RaftConfig].
-func (m *Manager) MayAwaitReturn(id raft.ServerID, term uint64) bool {
-	if !m.self.started.Load() {
-		return false
-	}
-
-	// During a leadership transfer, Raft rejects all writes and waits for the replication to the target. That wait can
-	// outlast the transfer's future, and Raft does not report its end. So the exception lasts for the whole term.
-	if transferTerm, _ := m.self.transferTerms.Load(string(id)); transferTerm == term {
-		return false
-	}
-
-	// Raft ends the replication when it steps down, shuts down or removes the follower.
-	r := m.self.raft
-	return r.State() == raft.Leader && r.CurrentTerm() == term && m.self.isMember(string(id))
-}

@@ -132,21 +132,6 @@ func (n *localNode) servers() []raft.Server {
 	return servers
 }
 
-// uniqueAddress returns the form in which a member's address goes into the Raft configuration.
-//
-// hashicorp/raft rejects a configuration that lists two members at one address, and changes one member at a time. So
-// with plain addresses, two members that have swapped theirs could never be updated, and neither could a member that
-// has moved to the address of a dead one.
-func uniqueAddress(id, address string) raft.ServerAddress {
-	return raft.ServerAddress(address + "/" + id)
-}
-
-// plainAddress undoes uniqueAddress. It also accepts a plain address, which a cluster's first configuration has.
-func plainAddress(address string) string {
-	plain, _, _ := strings.Cut(address, "/")
-	return plain
-}
-
 // server returns a member's entry in the configuration.
 func (n *localNode) server(id string) (raft.Server, bool) {
 	for _, s := range n.servers() {

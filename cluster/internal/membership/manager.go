@@ -162,14 +162,3 @@ func sleepJittered(ctx context.Context, d time.Duration) {
 	case <-time.After(d/2 + rand.N(d)):
 	}
 }
-
-// resultOf returns a channel that delivers the result of f and is then closed. Raft futures cannot be
-// canceled, so the goroutine lives until Raft completes f. It touches no other state.
-func resultOf(f raft.Future) <-chan error {
-	result := make(chan error, 1)
-	go func() {
-		result <- f.Error()
-		close(result)
-	}()
-	return result
-}

@@ -103,12 +103,3 @@ func (l *logStore) truncate(from, to uint64) error {
 	}
 	return l.boundaryLog.DeleteRange(from, to)
 }
-
-// fatalOnError stops a node that fails to replace the end of its log. hashicorp/raft would keep a wrong last
-// index in memory, and reject the leader's entries until the next restart.
-func (l *logStore) fatalOnError(err error) error {
-	if err != nil && l.fatal != nil {
-		l.fatal(fmt.Errorf("cannot replace the end of the log: %w; check the disk and restart the node", err))
-	}
-	return err
-}

@@ -250,36 +250,3 @@ func (s *Store) cleanUp(scan logScan, snapshot raft.SnapshotMeta) error {
 	}
 	return removePartialSnapshots(s.dir, "")
 }
-
-// undoInterruptedBootstrap resets the term of a directory that has neither entries nor a snapshot. Bootstrap
-// writes term 1 before anything else. After a crash at that point, the term alone would make the directory
-// look as if it had state. Resetting term 1 cannot lose a vote, because the first election has term 2.
-func (s *Store) undoInterruptedBootstrap() error {
-	term, err := getUint64(s.Stable, termKey)
-	if err != nil {
-		return err
-	}
-	if term != 1 {
-		return nil
-	}
-	return s.Stable.SetUint64([]byte(termKey), 0)
-}
-
-// finishInterruptedInstall deletes a log that ends before the snapshot or conflicts with it (Raft paper, figure 13,
-// step 7). Raft installs a snapshot first and deletes the log afterwards, so a crash can leave such a log behind.
-func (s *Store) finishInterruptedInstall(scan logScan, snapshot raft.SnapshotMeta) error {
-	if scan.last == 0 || scan.first > snapshot.Index {
-		return nil // no entry is covered by the snapshot
-	}
-
-	if scan.last >= snapshot.Index {
-		var entry raft.Log
-		if err := s.Log.GetLog(snapshot.Index, &entry); err != nil {
-			return err
-		}
-		if entry.Term == snapshot.Term {
-			return nil
-		}
-	}
-	return s.Log.DeleteRange(scan.first, scan.last)
-}

@@ -2,12 +2,10 @@ package transport
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -19,8 +17,6 @@ const (
 	raftTimeout = 2 * time.Second
 	// raftPoolSize is the number of idle connections that are kept per peer.
 	raftPoolSize = 3
-	// returnPollInterval is how often awaitReturn checks whether it can stop waiting.
-	returnPollInterval = 20 * time.Millisecond
 )
 
 // RaftConfig connects a RaftTransport with its node. The functions are called concurrently.
@@ -74,11 +70,6 @@ func (t *RaftTransport) Handle(c net.Conn, _ Peer) {
 	}
 }
 
-// SetHeartbeatHandler implements raft.Transport. It disables the fast path for heartbeats, because a
-// heartbeat that overtakes entries can make logs diverge (hashicorp/raft#695). The price is that a follower
-// answers no heartbeats while it installs a snapshot.
-func (*RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
-
 // AppendEntriesPipeline implements raft.Transport.
 func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, withID(id, at))
@@ -102,22 +93,6 @@ func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, a
 		t.awaitReturn(id, args.Term)
 	}
 	return err
-}
-
-// awaitReturn blocks while a follower cannot be dialed. The heartbeats must not call it, because they notice the return.
-//
-// hashicorp/raft 1.7.3 doubles its pause after each failure to replicate, up to 10 seconds, and does not end the pause
-// when the follower returns. If a rolling restart stopped the next node in that time, the cluster could commit nothing.
-// With this wait, an outage of any length counts as one failure.
-func (t *RaftTransport) awaitReturn(id raft.ServerID, term uint64) {
-	for t.stream.isDown(id) && t.cfg.MayAwaitReturn(id, term) {
-		time.Sleep(returnPollInterval)
-	}
-}
-
-// isHeartbeat reports whether a request comes from Raft's heartbeat goroutine, which sends nothing about the log.
-func isHeartbeat(args *raft.AppendEntriesRequest) bool {
-	return args.PrevLogEntry == 0 && len(args.Entries) == 0
 }
 
 // RequestVote implements raft.Transport.
@@ -164,21 +139,6 @@ func (t *RaftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 // TimeoutNow implements raft.Transport.
 func (t *RaftTransport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return t.NetworkTransport.TimeoutNow(id, withID(id, at), args, resp)
-}
-
-// retryStale repeats an idempotent RPC after a disconnect. When a peer restarts, each pooled connection to it
-// fails once. Raft does not retry a vote request, so each failure would cost an election round.
-func retryStale(rpc func() error) error {
-	err := rpc()
-	for i := 0; i < raftPoolSize && isDisconnect(err); i++ {
-		err = rpc()
-	}
-	return err
-}
-
-// withID passes a node ID through raft.NetworkTransport to streamLayer.Dial.
-func withID(id raft.ServerID, address raft.ServerAddress) raft.ServerAddress {
-	return raft.ServerAddress(id) + "@" + address
 }
 
 // streamLayer implements raft.StreamLayer.
@@ -229,15 +189,3 @@ type hostAddr string
 
 func (hostAddr) Network() string  { return "tcp" }
 func (a hostAddr) String() string { return string(a) }
-
-// eofConn reports a closed or reset connection as io.EOF, for two reasons. Raft does not log io.EOF as an error. And
-// Raft's codec hides every other read error from errors.Is, so isDisconnect would not recognize it.
-type eofConn struct{ net.Conn }
-
-func (c eofConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) {
-		err = io.EOF
-	}
-	return n, err
-}

@@ -1,10 +1,20 @@
 package transport
 
+// Workarounds for hashicorp/raft. docs/concepts/raft-workarounds.md lists all of them, with their tests.
+
 import (
+	"errors"
+	"io"
+	"net"
 	"sync"
+	"syscall"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
+
+// returnPollInterval is how often awaitReturn checks whether it can stop waiting.
+const returnPollInterval = 20 * time.Millisecond
 
 // WithSafeCommit returns a copy of the request with a commit index that is safe for the follower. For
 // limitCommit, see RaftConfig.
@@ -68,3 +78,51 @@ func (s *staleTerms) skipCheck(id raft.ServerID, args *raft.AppendEntriesRequest
 
 // forget drops the record of a follower.
 func (s *staleTerms) forget(id raft.ServerID) { s.byFollower.Delete(id) }
+
+// SetHeartbeatHandler implements raft.Transport. It disables the fast path for heartbeats, because a
+// heartbeat that overtakes entries can make logs diverge (hashicorp/raft#695). The price is that a follower
+// answers no heartbeats while it installs a snapshot.
+func (*RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
+
+// awaitReturn blocks while a follower cannot be dialed. The heartbeats must not call it, because they notice the return.
+//
+// hashicorp/raft 1.7.3 doubles its pause after each failure to replicate, up to 10 seconds, and does not end the pause
+// when the follower returns. If a rolling restart stopped the next node in that time, the cluster could commit nothing.
+// With this wait, an outage of any length counts as one failure.
+func (t *RaftTransport) awaitReturn(id raft.ServerID, term uint64) {
+	for t.stream.isDown(id) && t.cfg.MayAwaitReturn(id, term) {
+		time.Sleep(returnPollInterval)
+	}
+}
+
+// isHeartbeat reports whether a request comes from Raft's heartbeat goroutine, which sends nothing about the log.
+func isHeartbeat(args *raft.AppendEntriesRequest) bool {
+	return args.PrevLogEntry == 0 && len(args.Entries) == 0
+}
+
+// retryStale repeats an idempotent RPC after a disconnect. When a peer restarts, each pooled connection to it
+// fails once. Raft does not retry a vote request, so each failure would cost an election round.
+func retryStale(rpc func() error) error {
+	err := rpc()
+	for i := 0; i < raftPoolSize && isDisconnect(err); i++ {
+		err = rpc()
+	}
+	return err
+}
+
+// withID passes a node ID through raft.NetworkTransport to streamLayer.Dial.
+func withID(id raft.ServerID, address raft.ServerAddress) raft.ServerAddress {
+	return raft.ServerAddress(id) + "@" + address
+}
+
+// eofConn reports a closed or reset connection as io.EOF, for two reasons. Raft does not log io.EOF as an error. And
+// Raft's codec hides every other read error from errors.Is, so isDisconnect would not recognize it.
+type eofConn struct{ net.Conn }
+
+func (c eofConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) {
+		err = io.EOF
+	}
+	return n, err
+}
