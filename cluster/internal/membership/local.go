@@ -30,9 +30,6 @@ type localNode struct {
 	draining   atomic.Bool           // HandOver was called
 	stopReason atomic.Pointer[error] // the reason given in the first call of stop
 
-	// transferTerms has the latest term in which this node tried to transfer leadership, by the ID of the target.
-	transferTerms sync.Map
-
 	// A node is pinned once it has accepted a connection from its cluster; see pin.
 	pinMu  sync.Mutex  // serializes pin and release
 	pinned atomic.Bool // Invariant: once it is set, the cluster ID does not change.
@@ -84,6 +81,7 @@ func (n *localNode) info() nodeInfo {
 
 	info.Role = strings.ToLower(n.raft.State().String())
 	info.Applied = n.raft.AppliedIndex()
+	info.LastIndex = n.raft.LastIndex()
 	info.Leader.Node, info.Leader.Address = n.leader()
 	if n.Checksum != nil {
 		info.Checksum = n.Checksum()

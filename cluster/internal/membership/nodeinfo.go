@@ -56,13 +56,14 @@ type nodeInfo struct {
 	Peers       []string `json:"peers,omitempty"`        // addresses that recently contacted this empty node
 	ListsCaller bool     `json:"lists_caller,omitempty"` // its configuration includes the probing node
 
-	Role     string           `json:"role"`               // its Raft role, or roleStarting
-	Leader   storage.NodeAddr `json:"leader"`             // zero if it knows of none
-	Draining bool             `json:"draining,omitempty"` // it is about to stop, and must not become the leader
-	Applied  uint64           `json:"applied"`            // index of the last applied entry
-	Checksum Checksum         `json:"checksum,omitzero"`
-	Writes   WriteStatus      `json:"writes,omitzero"`
-	Uptime   time.Duration    `json:"uptime"`
+	Role      string           `json:"role"`               // its Raft role, or roleStarting
+	Leader    storage.NodeAddr `json:"leader"`             // zero if it knows of none
+	Draining  bool             `json:"draining,omitempty"` // it is about to stop, and must not become the leader
+	Applied   uint64           `json:"applied"`            // index of the last applied entry
+	LastIndex uint64           `json:"last_index"`         // index of the last stored entry
+	Checksum  Checksum         `json:"checksum,omitzero"`
+	Writes    WriteStatus      `json:"writes,omitzero"`
+	Uptime    time.Duration    `json:"uptime"`
 
 	// Lag is how many entries the node has yet to apply. The leader adds it when it polls; nil otherwise.
 	Lag *int64 `json:"lag,omitempty"`

@@ -3,7 +3,10 @@ package membership
 // Workarounds for hashicorp/raft. docs/concepts/raft-workarounds.md lists all of them, with their tests.
 
 import (
+	"context"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -23,16 +26,43 @@ func plainAddress(address string) string {
 	return plain
 }
 
+// awaitTarget is like chooseTarget, but waits until the voter has caught up, and returns its ID. The voter must store
+// within half an election timeout what this node's log had before (Raft thesis 4.2.1).
+//
+// Each attempt to transfer leadership leaves a request for the goroutine that replicates to the target. If that goroutine
+// is busy with a target that is far behind or down, the request of a second attempt blocks, and Raft rejects all writes
+// while it does. If the leader steps down then, it blocks for good (hashicorp/raft#696). A target that has caught up
+// shows that the goroutine is at work, and has taken any earlier request.
+func (c *changer) awaitTarget(ctx context.Context, id string) (string, error) {
+	start := time.Now()
+	var goal uint64
+	var goalSince time.Time
+	for {
+		if time.Since(goalSince) > c.self.ElectionTimeout/2 {
+			goal = c.self.raft.LastIndex()
+			goalSince = time.Now()
+		}
+
+		target, err := c.chooseTarget(ctx, id)
+		if err != nil {
+			return "", err
+		}
+		if target.LastIndex >= goal {
+			return target.ID, nil
+		}
+
+		// Give up in time for the reason to reach the operator.
+		if time.Since(start) > c.self.Hold/2 {
+			return "", fmt.Errorf("node %s is %d entries behind; try again when it has caught up", target.ID, goal-target.LastIndex)
+		}
+		sleepJittered(ctx, c.self.retryInterval())
+	}
+}
+
 // MayAwaitReturn reports whether Raft's replication to a follower may block until that follower is back.
 // See [transport.RaftConfig].
 func (m *Manager) MayAwaitReturn(id raft.ServerID, term uint64) bool {
 	if !m.self.started.Load() {
-		return false
-	}
-
-	// During a leadership transfer, Raft rejects all writes and waits for the replication to the target. That wait can
-	// outlast the transfer's future, and Raft does not report its end. So the exception lasts for the whole term.
-	if transferTerm, _ := m.self.transferTerms.Load(string(id)); transferTerm == term {
 		return false
 	}
 

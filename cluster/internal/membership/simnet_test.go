@@ -59,6 +59,12 @@ func (e *endpoint) blockRaft() {
 	}
 }
 
+func (e *endpoint) unblockRaft() {
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	e.raftBlocked = false
+}
+
 func (e *endpoint) Address() string { return e.advertise }
 
 func (e *endpoint) handshake(ctx context.Context, address string, p transport.Purpose) (*endpoint, error) {

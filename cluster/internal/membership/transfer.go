@@ -42,9 +42,9 @@ func (c *changer) transfer(ctx context.Context, name string) error {
 
 // transferTo transfers leadership (Raft thesis 3.10) to the voter with the given ID, or to the most
 // up-to-date one if id is empty. It retries until ctx ends, because Raft gives up quickly if the target
-// is behind, and because this node may win the election again.
+// is slow, and because this node may win the election again.
 func (c *changer) transferTo(ctx context.Context, id string) error {
-	target, err := c.chooseTarget(ctx, id)
+	target, err := c.awaitTarget(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -58,36 +58,35 @@ func (c *changer) transferTo(ctx context.Context, id string) error {
 			return nil
 		}
 
-		sleepJittered(ctx, c.self.retryInterval())
+		// Raft rejects all writes during an attempt. Let those through before the next one.
+		sleepJittered(ctx, c.self.ElectionTimeout/2)
 		if ctx.Err() != nil {
 			return fmt.Errorf("node %s did not take over in time: %w", target, errUncertain)
 		}
-		target, err = c.chooseTarget(ctx, id)
+		target, err = c.awaitTarget(ctx, id)
 		if err != nil {
 			return errUncertain // the previous target may still take over
 		}
 	}
 }
 
-// chooseTarget returns id if that voter can take over, or the most up-to-date voter if id is empty.
-func (c *changer) chooseTarget(ctx context.Context, id string) (string, error) {
+// chooseTarget returns the voter with the given ID if it can take over, or the most up-to-date voter if id is empty.
+func (c *changer) chooseTarget(ctx context.Context, id string) (nodeInfo, error) {
 	targets, err := c.transferTargets(ctx)
 	if err != nil {
-		return "", err
+		return nodeInfo{}, err
 	}
 	for _, target := range targets {
 		if id == "" || target.ID == id {
-			return target.ID, nil
+			return target, nil
 		}
 	}
-	return "", ErrNoTarget
+	return nodeInfo{}, ErrNoTarget
 }
 
 // tryTransfer makes one attempt, and waits for the election that it causes. It returns the ID of the leader
 // afterwards, or "" if ctx ends while there is none.
 func (c *changer) tryTransfer(ctx context.Context, target string) string {
-	c.self.transferTerms.Store(target, c.self.raft.CurrentTerm()) // see MayAwaitReturn
-
 	server, _ := c.self.server(target)
 	future := c.self.raft.LeadershipTransferToServer(raft.ServerID(target), server.Address)
 	select {
@@ -118,7 +117,7 @@ func (c *changer) transferTargets(ctx context.Context) ([]nodeInfo, error) {
 			targets = append(targets, live[id])
 		}
 	}
-	slices.SortStableFunc(targets, func(a, b nodeInfo) int { return cmp.Compare(b.Applied, a.Applied) })
+	slices.SortStableFunc(targets, func(a, b nodeInfo) int { return cmp.Compare(b.LastIndex, a.LastIndex) })
 	return targets, nil
 }
 

@@ -102,3 +102,16 @@ func TestFailedTransferDoesNotBlockWrites(t *testing.T) {
 		s.must(n[0].raft.Barrier(0).Error())
 	})
 }
+
+func TestTransferWaitsForItsTargetToCatchUp(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		n[1].endpoint.blockRaft()
+		s.must(n[0].raft.Barrier(0).Error()) // the target now lacks an entry
+		s.wantError(n[2].Transfer(s.Context(), n[1].id()), "entries behind; try again")
+
+		time.AfterFunc(time.Second, n[1].endpoint.unblockRaft)
+		s.must(n[2].Transfer(s.Context(), n[1].id()))
+		equal(s, "leader", s.waitCluster(n...).id(), n[1].id())
+	})
+}

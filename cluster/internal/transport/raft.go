@@ -32,7 +32,7 @@ type RaftConfig struct {
 	// LimitCommit hides such entries from the followers.
 	LimitCommit func(index uint64) uint64
 	// MayAwaitReturn reports whether a failed AppendEntries of the given term may go on waiting for its follower; see
-	// awaitReturn. It must return false whenever Raft waits for that call, as in a shutdown or a leadership transfer.
+	// awaitReturn. It must return false once Raft has ended that replication, because a shutdown waits for the call.
 	MayAwaitReturn func(id raft.ServerID, term uint64) bool
 	Logger         hclog.Logger
 }
@@ -138,7 +138,9 @@ func (t *RaftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 
 // TimeoutNow implements raft.Transport.
 func (t *RaftTransport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.NetworkTransport.TimeoutNow(id, withID(id, at), args, resp)
+	return retryStale(func() error {
+		return t.NetworkTransport.TimeoutNow(id, withID(id, at), args, resp)
+	})
 }
 
 // streamLayer implements raft.StreamLayer.

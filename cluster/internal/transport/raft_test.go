@@ -19,6 +19,9 @@ func TestVoteSkipsStaleConnections(t *testing.T) {
 		"pre-vote": func(r *RaftTransport) error {
 			return r.RequestPreVote("b", "", new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse))
 		},
+		"timeout now": func(r *RaftTransport) error {
+			return r.TimeoutNow("b", "", new(raft.TimeoutNowRequest), new(raft.TimeoutNowResponse))
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := start(t, "a", Config{}), open(t, "b", Config{})

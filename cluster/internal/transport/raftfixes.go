@@ -101,7 +101,8 @@ func isHeartbeat(args *raft.AppendEntriesRequest) bool {
 }
 
 // retryStale repeats an idempotent RPC after a disconnect. When a peer restarts, each pooled connection to it
-// fails once. Raft does not retry a vote request, so each failure would cost an election round.
+// fails once. Raft retries neither a vote request nor TimeoutNow, so each failure would cost an election round or a
+// leadership transfer.
 func retryStale(rpc func() error) error {
 	err := rpc()
 	for i := 0; i < raftPoolSize && isDisconnect(err); i++ {
