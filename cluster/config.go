@@ -88,8 +88,7 @@ type Config struct {
 
 	wrapLog func(raft.LogStore) raft.LogStore // injects disk faults in tests
 
-	// A leader hands over when a write has stalled for handOverAfter, and exits when it has stalled for exitAfter. Only
-	// tests set these.
+	// The limits of the watchdog. Only tests set these.
 	handOverAfter time.Duration
 	exitAfter     time.Duration
 }

@@ -20,7 +20,7 @@
 //
 // backup.go takes backups from the local state, and passes the chunks of a restore to the log.
 //
-// stall.go keeps a disk that hangs or fails from stopping the other nodes.
+// watchdog.go replaces a leader that commits nothing. raftfixes.go has this package's workarounds for hashicorp/raft.
 //
 // open.go connects the node with its other parts: package storage owns the data directory, package membership
 // forms and changes the cluster, and package transport connects the nodes. docs/concepts/design.md gives an overview.

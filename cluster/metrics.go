@@ -15,7 +15,7 @@ type Metrics struct {
 	snapshotSeconds prometheus.Histogram
 	snapshotBytes   prometheus.Gauge
 	leaderships     prometheus.Counter
-	diskHandOvers   prometheus.Counter
+	stallHandOvers  prometheus.Counter
 	staleEntries    prometheus.Counter
 	uncertain       prometheus.Counter
 	lostNodes       prometheus.Counter
@@ -43,11 +43,11 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Name: "semserver_snapshot_size_bytes",
 			Help: "Size of the last snapshot written.",
 		}),
-		leaderships:   counter("semserver_elections_won_total", "How often this node became leader."),
-		diskHandOvers: counter("semserver_disk_handovers_total", "How often this node handed over leadership because its disk had stalled."),
-		staleEntries:  counter("semserver_stale_entries_total", "Entries that had no effect because the term changed while they were proposed."),
-		uncertain:     counter("semserver_uncertain_requests_total", "Requests that got UNCERTAIN, because their outcome was not known in time."),
-		lostNodes:     counter("semserver_lost_nodes_total", "Node processes that this leader declared lost or stopped."),
+		leaderships:    counter("semserver_elections_won_total", "How often this node became leader."),
+		stallHandOvers: counter("semserver_stall_handovers_total", "How often this node handed over leadership because it had stalled."),
+		staleEntries:   counter("semserver_stale_entries_total", "Entries that had no effect because the term changed while they were proposed."),
+		uncertain:      counter("semserver_uncertain_requests_total", "Requests that got UNCERTAIN, because their outcome was not known in time."),
+		lostNodes:      counter("semserver_lost_nodes_total", "Node processes that this leader declared lost or stopped."),
 	}
 }
 

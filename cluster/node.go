@@ -46,7 +46,7 @@ type Node struct {
 
 	checksummer    *checksummer
 	divergenceErr  atomic.Pointer[error] // see watchDivergence
-	commitsStalled atomic.Bool           // see watchCommits
+	commitsStalled atomic.Bool           // see membership.WriteStatus; set by the watchdog
 	raftChanged    chan struct{}         // capacity 1; wakes adjustElectionTimeout
 
 	cancel     context.CancelFunc // stops the goroutines in wg and compaction

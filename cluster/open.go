@@ -198,13 +198,11 @@ func (n *Node) startWorkers() {
 	n.wg.Go(func() { n.followers.Run(ctx) })
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
 	n.wg.Go(func() { n.checksummer.run(ctx) })
-	n.wg.Go(func() { n.watchCommits(ctx) })
+	n.wg.Go(func() { (&watchdog{node: n}).run(ctx) })
 	if n.network != nil {
 		n.wg.Go(func() { n.forwarder.Run(ctx) })
 		n.wg.Go(func() { n.watchDivergence(ctx) })
 		n.wg.Go(func() { n.adjustElectionTimeout(ctx) })
-		stalled := &stalledLeader{node: n}
-		n.wg.Go(func() { stalled.run(ctx) })
 	}
 
 	// Compaction can block until Raft shuts down, so Close waits for it separately.

@@ -68,12 +68,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its data directory."
 
-      - alert: SemserverDiskStalled
-        expr: increase(semserver_disk_handovers_total[15m]) > 0
+      - alert: SemserverLeaderStalled
+        expr: increase(semserver_stall_handovers_total[15m]) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} gave up leadership because its disk stalled."
+          summary: "{{ $labels.instance }} gave up leadership because it could not commit."
 
       - alert: SemserverSnapshotOverdue
         expr: semserver_snapshot_due > 0

@@ -116,15 +116,15 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'semserver_disk_handovers_total{job="s",instance="a"}', values: 0x49 1x10}
-      - {series: 'semserver_disk_handovers_total{job="s",instance="b"}', values: 1x60}
+      - {series: 'semserver_stall_handovers_total{job="s",instance="a"}', values: 0x49 1x10}
+      - {series: 'semserver_stall_handovers_total{job="s",instance="b"}', values: 1x60}
     alert_rule_test:
-      - {alertname: SemserverDiskStalled, eval_time: 30m, exp_alerts: []}
-      - alertname: SemserverDiskStalled
+      - {alertname: SemserverLeaderStalled, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverLeaderStalled
         eval_time: 55m
         exp_alerts:
           - exp_labels: {severity: warning, job: s, instance: a}
-            exp_annotations: {summary: "a gave up leadership because its disk stalled."}
+            exp_annotations: {summary: "a gave up leadership because it could not commit."}
 
   - interval: 1m
     input_series:

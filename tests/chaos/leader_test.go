@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/netfault"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -94,6 +97,47 @@ func TestResumedLeaderIgnoresStaleState(t *testing.T) {
 		nodeClient.Want(1, "SEM.CHECK", "renewed", "a", renewed.Token)
 		nodeClient.Want(1, "SEM.CHECK", "reassigned", "b", successor.Token)
 		nodeClient.Want(1, "SEM.CHECK", "taken", "b", taken.Token)
+	}
+}
+
+// This sequence can leave hashicorp/raft with a transfer that never ends, and the leader unable to write in any later term.
+func TestLeaderGrantsAfterAnInterruptedTransfer(t *testing.T) {
+	t.Parallel()
+	cluster := startWithDiskFaults(t, 3)
+	leader := cluster.Leader()
+	target := cluster.Without(leader)[0]
+	c := leader.Dial()
+
+	// The target gets 32 entries per flush, so it needs about eight seconds to catch up.
+	target.Kill()
+	for i := range 1200 {
+		c.Acquire("pool", "CAPACITY", 10_000, "HOLDER", fmt.Sprint("h", i))
+	}
+	target.Disk.Slow(200 * time.Millisecond)
+	target.Launch()
+	target.AwaitRaft("a follower", func(s testserver.RaftStatus) bool { return s.Role == "follower" })
+
+	leader.Dial().MustSend("SEM.NODE", "TRANSFER", target.ID)
+	<-time.After(2500 * time.Millisecond)
+	leader.Pause()
+	<-time.After(1300 * time.Millisecond)
+	leader.Resume()
+	target.Disk.Heal()
+
+	testutil.Await(t, func() error {
+		if _, err := target.Query("SEM.NODE", "TRANSFER", leader.ID); err != nil {
+			return err
+		}
+		_, err := leader.Query("SEM.ACQUIRE", "lock", "CAPACITY", 1, "HOLDER", "a")
+		return err
+	})
+	if strings.Contains(leader.Log(), "a leadership transfer blocks all writes") {
+		t.Error("the transfer got stuck, and only the watchdog has ended the outage")
+	}
+	for _, n := range cluster.Nodes {
+		if strings.Contains(n.Log(), "voting nodes found") {
+			t.Errorf("%v has reported a missing quorum", n)
+		}
 	}
 }
 

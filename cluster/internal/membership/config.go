@@ -19,6 +19,9 @@ const (
 	unreachableAfter = 3 * time.Second  // how long a member may be silent before it is unreachable
 	absencePatience  = 5 * time.Minute  // how long a member may be away, as for a reboot, before that is an error
 	logInterval      = 30 * time.Second // the minimum time between repeats of a log message
+
+	// maxReplicationTime is how long an entry may take to reach a follower. The transport gives up after this time.
+	maxReplicationTime = transport.RaftTimeout
 )
 
 // listenTime is the longest time between two calls from a running cluster to the address of a member. The leader polls

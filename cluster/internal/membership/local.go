@@ -164,6 +164,9 @@ func (n *localNode) voters() []string {
 	return ids
 }
 
+// quorum is the number of voters that make a majority.
+func (n *localNode) quorum() int { return len(n.voters())/2 + 1 }
+
 // stop records why the node must stop serving, and calls Config.Stop the first time. If Raft has not started yet, it
 // only records the reason, and Manager.Preflight returns it.
 func (n *localNode) stop(reason error) {

@@ -25,9 +25,10 @@ type Checksum struct {
 
 // WriteStatus says how well a node writes to its disk and, if it leads, to the cluster's log.
 type WriteStatus struct {
-	DiskFailing    bool          `json:"disk_failing,omitempty"`    // see storage.Store.Health
-	DiskLatency    time.Duration `json:"disk_latency,omitempty"`    // see storage.Store.Latency
-	CommitsStalled bool          `json:"commits_stalled,omitempty"` // it leads, but its entries are not being applied
+	DiskFailing bool          `json:"disk_failing,omitempty"` // see storage.Store.Health
+	DiskLatency time.Duration `json:"disk_latency,omitempty"` // see storage.Store.Latency
+	// CommitsStalled is set if the node leads but commits nothing, or has handed over for that reason and has not recovered.
+	CommitsStalled bool `json:"commits_stalled,omitempty"`
 }
 
 // metadata is the part of nodeInfo that changes only when a node restarts.

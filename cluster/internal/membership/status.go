@@ -127,21 +127,29 @@ func (m *Manager) Ready(hasLeader bool) error {
 		if !m.list.synced.Load() {
 			return errors.New("waiting for the member list")
 		}
-		leader, _ := m.self.leader()
-		if r := m.list.get(leader); r.Writes.CommitsStalled {
-			return fmt.Errorf("the leader (%s) cannot commit requests; check the disks of all nodes", r.Label)
-		}
-		return nil
+		return m.stalledLeader()
 	}
 	if !m.self.standalone() && !m.self.hasState() {
 		return m.bootstrapper.status()
 	}
 
-	// There is no leader. Tell the operator if that is for lack of a quorum.
+	// No leader takes requests. Tell the operator why, if this node knows.
+	if err := m.stalledLeader(); err != nil {
+		return err
+	}
 	if err := m.list.missingQuorum(); err != nil {
 		return fmt.Errorf("%w: %w", errNoLeader, err)
 	}
 	return errNoLeader
+}
+
+// stalledLeader returns an error if there is a leader that commits nothing.
+func (m *Manager) stalledLeader() error {
+	leader, _ := m.self.leader()
+	if r := m.list.get(leader); r.Writes.CommitsStalled && !r.unreachable() {
+		return fmt.Errorf("the leader (%s) cannot commit requests; check its log, and the disks of all nodes", r.Label)
+	}
+	return nil
 }
 
 // missingQuorum returns an error if too many voters are unreachable to elect a leader. That error sends the operator to a
@@ -154,7 +162,7 @@ func (l *memberList) missingQuorum() error {
 			found++
 		}
 	}
-	quorum := len(voters)/2 + 1
+	quorum := l.self.quorum()
 	if len(voters) > 0 && found < quorum {
 		return fmt.Errorf("%d of %d voting nodes found, %d needed", found, len(voters), quorum)
 	}

@@ -35,7 +35,7 @@ func (c *changer) transfer(ctx context.Context, name string) error {
 
 	err = c.transferTo(ctx, id)
 	if errors.Is(err, ErrNoTarget) {
-		return fmt.Errorf("node %s cannot take over: it is unreachable, starting or shutting down, or cannot write to its disk", id)
+		return fmt.Errorf("node %s cannot take over: it is unreachable, starting, shutting down or stalled, or cannot write to its disk", id)
 	}
 	return err
 }
@@ -72,13 +72,14 @@ func (c *changer) transferTo(ctx context.Context, id string) error {
 
 // chooseTarget returns the voter with the given ID if it can take over, or the most up-to-date voter if id is empty.
 func (c *changer) chooseTarget(ctx context.Context, id string) (nodeInfo, error) {
-	targets, err := c.transferTargets(ctx)
+	voters, err := c.availableVoters(ctx)
 	if err != nil {
 		return nodeInfo{}, err
 	}
-	for _, target := range targets {
-		if id == "" || target.ID == id {
-			return target, nil
+	for _, voter := range voters {
+		wanted := id == "" || voter.ID == id
+		if wanted && !voter.Writes.CommitsStalled {
+			return voter, nil
 		}
 	}
 	return nodeInfo{}, ErrNoTarget
@@ -104,54 +105,79 @@ func (c *changer) tryTransfer(ctx context.Context, target string) string {
 	}
 }
 
-// transferTargets polls the members and returns the voters that can take over, most up-to-date first.
-func (c *changer) transferTargets(ctx context.Context) ([]nodeInfo, error) {
+// availableVoters polls the members and returns the other voters that are available, most up-to-date first.
+func (c *changer) availableVoters(ctx context.Context) ([]nodeInfo, error) {
 	live, err := c.list.poll(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	var targets []nodeInfo
+	var voters []nodeInfo
 	for _, id := range c.self.voters() {
 		if id != c.self.id && live[id].available() {
-			targets = append(targets, live[id])
+			voters = append(voters, live[id])
 		}
 	}
-	slices.SortStableFunc(targets, func(a, b nodeInfo) int { return cmp.Compare(b.LastIndex, a.LastIndex) })
-	return targets, nil
+	slices.SortStableFunc(voters, func(a, b nodeInfo) int { return cmp.Compare(b.LastIndex, a.LastIndex) })
+	return voters, nil
 }
 
-// Successor returns the voter that should replace this leader, whose disk has been stalled for the given time.
-//
-// This node cannot vote before its disk responds, so the other voters must form a quorum by themselves. Only those count
-// whose latest write took less than half as long as the stall. All nodes write the same entries at about the same time.
-// If they share the storage that has stalled, none of them qualifies, and leadership does not go in circles.
+// Successor returns the voter that should replace this leader, which has stalled for the given time. It returns an error
+// unless that node would have a quorum that is able to commit. So leadership does not go in circles if the cause is one
+// that all nodes share.
 func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Server, error) {
-	targets, err := m.changer.transferTargets(ctx)
+	own := m.self.info()
+	voters, err := m.changer.availableVoters(ctx)
 	if err != nil {
 		return raft.Server{}, err
 	}
 
-	var qualified []nodeInfo
-	for _, target := range targets {
-		followsThisNode := target.Leader.Node == m.self.id // or else an election would only disturb the next leader
-		if followsThisNode && target.Writes.DiskLatency < stall/2 {
-			qualified = append(qualified, target)
-		}
-	}
-	quorum := len(m.self.voters())/2 + 1
-	if len(qualified) < quorum {
-		return raft.Server{}, fmt.Errorf("%d other voting nodes follow this one and have a faster disk, %d needed", len(qualified), quorum)
+	// A new leader's first commit takes up to four flushes in a row. All nodes write the same entries at about the same
+	// time. So if they share storage that is slow or hangs, none of them passes this test.
+	hasFastDisk := func(node nodeInfo) bool { return !node.Writes.DiskFailing && node.Writes.DiskLatency < stall/4 }
+
+	// Followers that lack entries may be the cause of the stall, and an election would only interrupt them. But if the
+	// entries in flight are overdue, this node has failed to send them.
+	required := own.LastIndex
+	if stall > maxReplicationTime {
+		required = own.Applied
 	}
 
-	server, _ := m.self.server(qualified[0].ID)
+	var able []nodeInfo
+	for _, voter := range voters {
+		followsThisNode := voter.Leader.Node == own.ID // or else an election would only disturb the next leader
+		if followsThisNode && hasFastDisk(voter) && voter.LastIndex >= required {
+			able = append(able, voter)
+		}
+	}
+	best := slices.IndexFunc(able, func(node nodeInfo) bool { return !node.Writes.CommitsStalled })
+	if best < 0 {
+		return raft.Server{}, errors.New("no follower is up to date, has a fast disk and is able to lead")
+	}
+	successor := able[best]
+
+	// This node can vote too, unless its disk is the cause. It votes only for a node that has all its entries.
+	votes := len(able)
+	if hasFastDisk(own) && successor.LastIndex >= own.LastIndex {
+		votes++
+	}
+	if quorum := m.self.quorum(); votes < quorum {
+		return raft.Server{}, fmt.Errorf("%d voting nodes are up to date and have a fast disk, %d needed", votes, quorum)
+	}
+
+	server, _ := m.self.server(successor.ID)
 	return server, nil
 }
 
-// HasOtherLeader polls the members, and reports whether another one leads and is able to commit.
-func (m *Manager) HasOtherLeader(ctx context.Context) bool {
-	targets, _ := m.changer.transferTargets(ctx) // there are none after an error
-	return slices.ContainsFunc(targets, func(node nodeInfo) bool {
-		return node.Role == RoleLeader && !node.Writes.CommitsStalled
+// Replaced polls the members, and reports whether the cluster works without this node: another one leads, and the others
+// are a healthy quorum by themselves.
+func (m *Manager) Replaced(ctx context.Context) bool {
+	committed := m.self.raft.AppliedIndex()
+	voters, _ := m.changer.availableVoters(ctx) // there are none after an error
+
+	healthy := slices.DeleteFunc(voters, func(node nodeInfo) bool {
+		return node.Writes.CommitsStalled || node.LastIndex < committed
 	})
+	hasLeader := slices.ContainsFunc(healthy, func(node nodeInfo) bool { return node.Role == RoleLeader })
+	return hasLeader && len(healthy) >= m.self.quorum()
 }

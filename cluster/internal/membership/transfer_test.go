@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,42 +36,114 @@ func TestHandOverSkipsStoppingNodes(t *testing.T) {
 	})
 }
 
-func TestSuccessorNeedsAQuorumOfFasterDisks(t *testing.T) {
+// newClusterWithWrites returns a running cluster whose nodes report the given statuses, with the leader first.
+func (s *sim) newClusterWithWrites(statuses ...WriteStatus) []*node {
+	var byLabel sync.Map
+	n := s.newCluster(len(statuses), func(cfg *Config) {
+		cfg.Writes = func() WriteStatus {
+			stored, _ := byLabel.Load(cfg.Label)
+			status, _ := stored.(WriteStatus)
+			return status
+		}
+	})
+	settle()
+	for i, status := range statuses {
+		byLabel.Store(n[i].cfg.Label, status)
+	}
+	return n
+}
+
+func TestSuccessorNeedsAQuorumThatCanCommit(t *testing.T) {
 	const stall = time.Second
+	hangs := WriteStatus{DiskLatency: stall}
+	slow := WriteStatus{DiskLatency: stall / 3}
+	failing := WriteStatus{DiskFailing: true}
+	stalled := WriteStatus{CommitsStalled: true}
+
 	for name, c := range map[string]struct {
-		followers     []WriteStatus
+		nodes         []WriteStatus // the leader first
 		wantSuccessor bool
 	}{
-		"healthy followers":     {[]WriteStatus{{}, {}}, true},
-		"two nodes":             {[]WriteStatus{{}}, false},
-		"one of two is failing": {[]WriteStatus{{DiskFailing: true}, {}}, false},
-		"one of four is slow":   {[]WriteStatus{{DiskLatency: stall}, {}, {}, {}}, true},
-		"shared storage":        {[]WriteStatus{{DiskLatency: stall * 9 / 10}, {DiskLatency: stall * 6 / 10}}, false},
+		"healthy followers":               {[]WriteStatus{hangs, {}, {}}, true},
+		"a single node":                   {[]WriteStatus{{}}, false},
+		"two nodes":                       {[]WriteStatus{hangs, {}}, false},
+		"two nodes, and the leader votes": {[]WriteStatus{{}, {}}, true},
+		"one of two is failing":           {[]WriteStatus{hangs, failing, {}}, false},
+		"one of four hangs":               {[]WriteStatus{hangs, hangs, {}, {}, {}}, true},
+		"shared storage hangs":            {[]WriteStatus{hangs, hangs, hangs}, false},
+		"shared storage is slow":          {[]WriteStatus{slow, slow, slow}, false},
+		"the followers are the cause":     {[]WriteStatus{{}, failing, hangs}, false},
+		"a stalled follower only votes":   {[]WriteStatus{hangs, stalled, {}}, true},
+		"all followers have stalled":      {[]WriteStatus{{}, stalled, stalled}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(s *sim) {
-				var statuses sync.Map // by label
-				n := s.newCluster(1+len(c.followers), func(cfg *Config) {
-					cfg.Writes = func() WriteStatus {
-						stored, _ := statuses.Load(cfg.Label)
-						status, _ := stored.(WriteStatus)
-						return status
-					}
-				})
-				for i, status := range c.followers {
-					statuses.Store(n[1+i].cfg.Label, status)
-				}
-
+				n := s.newClusterWithWrites(c.nodes...)
 				successor, err := n[0].Successor(s.Context(), stall)
 				equal(s, "found a successor", err == nil, c.wantSuccessor)
-				for i, status := range c.followers {
-					if string(successor.ID) == n[1+i].id() {
+				for i, status := range c.nodes {
+					if string(successor.ID) == n[i].id() {
 						equal(s, "the successor's status", status, WriteStatus{})
 					}
 				}
 			})
 		})
 	}
+}
+
+// The leader may wait for a follower that is catching up, and another leader would have to do the same.
+func TestFollowerThatIsBehindIsNoSuccessor(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		n[1].endpoint.blockRaft()
+		s.must(n[0].raft.Barrier(0).Error())
+		s.stop(n[2])
+
+		for _, stall := range []time.Duration{time.Second, time.Minute} {
+			s.wantError(errOf(n[0].Successor(s.Context(), stall)), "no follower is up to date")
+		}
+	})
+}
+
+func TestLeaderIsReplacedOnlyIfItsEntriesAreOverdue(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		settle()
+		n[0].endpoint.blockRaft()
+		n[0].raft.Barrier(0)
+		synctest.Wait()
+
+		s.wantError(errOf(n[0].Successor(s.Context(), time.Second)), "no follower is up to date")
+		s.must(errOf(n[0].Successor(s.Context(), maxReplicationTime+time.Second)))
+	})
+}
+
+func TestNodeIsReplacedOnlyByAHealthyQuorum(t *testing.T) {
+	stalled := WriteStatus{CommitsStalled: true}
+	for name, c := range map[string]struct {
+		nodes []WriteStatus // the leader first; the last one asks
+		want  bool
+	}{
+		"healthy nodes":           {[]WriteStatus{{}, {}, stalled}, true},
+		"two nodes":               {[]WriteStatus{{}, stalled}, false},
+		"the leader has stalled":  {[]WriteStatus{stalled, {}, {}, {}, stalled}, false},
+		"a follower has stalled":  {[]WriteStatus{{}, stalled, stalled}, false},
+		"a follower cannot write": {[]WriteStatus{{}, {DiskFailing: true}, stalled}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(s *sim) {
+				n := s.newClusterWithWrites(c.nodes...)
+				equal(s, "Replaced", n[len(n)-1].Replaced(s.Context()), c.want)
+			})
+		})
+	}
+}
+
+func TestStalledNodeIsNoTarget(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newClusterWithWrites(WriteStatus{}, WriteStatus{CommitsStalled: true}, WriteStatus{})
+		s.wantError(n[0].Transfer(s.Context(), n[1].id()), "cannot take over")
+	})
 }
 
 func TestFailedHandOverIsUncertain(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// raftTimeout limits one Raft RPC. A snapshot gets this much time per 256 KiB.
-	raftTimeout = 2 * time.Second
+	// RaftTimeout limits one Raft RPC. A snapshot gets this much time per 256 KiB.
+	RaftTimeout = 2 * time.Second
 	// raftPoolSize is the number of idle connections that are kept per peer.
 	raftPoolSize = 3
 )
@@ -55,7 +55,7 @@ func NewRaft(cfg RaftConfig) *RaftTransport {
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  stream,
 		MaxPool: raftPoolSize,
-		Timeout: raftTimeout,
+		Timeout: RaftTimeout,
 		Logger:  cfg.Logger,
 	})
 	return &RaftTransport{NetworkTransport: inner, cfg: cfg, stream: stream}

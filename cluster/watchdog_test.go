@@ -1,9 +1,13 @@
 package cluster
 
 import (
+	"flag"
 	"fmt"
+	"log/slog"
+	"reflect"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +16,8 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
+
+var maxGrantGap = flag.Duration("max-grant-gap", 0, "fail if grants resume later than this after a stuck transfer; 0 sets no limit")
 
 // stallCluster is a cluster on faulty disks, with short limits for a stall.
 type stallCluster struct {
@@ -22,7 +28,7 @@ type stallCluster struct {
 	log       testutil.LogBuffer // the reasons for which nodes have exited
 }
 
-func openStallCluster(t *testing.T, size int) *stallCluster {
+func openStallCluster(t *testing.T, size int, configure ...func(*Config)) *stallCluster {
 	t.Helper()
 	c := &stallCluster{t: t, disks: map[*Node]*faultyDisk{}}
 	nodes := openClusterWith(t, size, func(cfg Config) (*Node, error) {
@@ -32,6 +38,9 @@ func openStallCluster(t *testing.T, size int) *stallCluster {
 		cfg.handOverAfter = 500 * time.Millisecond
 		cfg.exitAfter = time.Second
 		cfg.Fatal = func(err error) { fmt.Fprintln(&c.log, err) }
+		for _, f := range configure {
+			f(&cfg)
+		}
 		n, err := Open(cfg)
 		c.disks[n] = disk
 		return n, err
@@ -62,6 +71,11 @@ func (c *stallCluster) awaitReadiness(n *Node, want string) {
 	})
 }
 
+// letWatchdogsAsk gives each watchdog the time to ask the other nodes twice.
+func (c *stallCluster) letWatchdogsAsk() {
+	<-time.After(2 * (c.leader.cfg.ElectionTimeout + 2*watchdogPoll))
+}
+
 func (c *stallCluster) wantNoExit() {
 	c.t.Helper()
 	if reasons := c.log.String(); reasons != "" {
@@ -71,15 +85,29 @@ func (c *stallCluster) wantNoExit() {
 
 func TestStalledLeaderHandsOverAndExits(t *testing.T) {
 	t.Parallel()
-	for name, write := range map[string]func(*Node){
-		"background flush":      func(n *Node) { doAsync(n, forHolder("a", 0)) },
-		"Raft's main goroutine": func(n *Node) { n.raft.Barrier(0) },
+	for name, stall := range map[string]func(*stallCluster) (resume func()){
+		"background flush": func(c *stallCluster) func() {
+			resume := c.hang(c.leader)
+			doAsync(c.leader, forHolder("a", 0))
+			return resume
+		},
+		"Raft's main goroutine": func(c *stallCluster) func() {
+			resume := c.hang(c.leader)
+			c.leader.raft.Barrier(0)
+			return resume
+		},
+		"state machine": func(c *stallCluster) func() {
+			c.leader.stateMachine.mu.Lock()
+			resume := sync.OnceFunc(c.leader.stateMachine.mu.Unlock)
+			c.t.Cleanup(resume)
+			doAsync(c.leader, forHolder("a", 0))
+			return resume
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := openStallCluster(t, 3)
-			resume := c.hang(c.leader)
-			write(c.leader)
+			resume := stall(c)
 
 			successor, _ := roles(t, c.followers)
 			term := successor.Term()
@@ -93,6 +121,101 @@ func TestStalledLeaderHandsOverAndExits(t *testing.T) {
 			c.awaitReadiness(c.leader, "<nil>")
 			acquire(t, c.leader, forHolder("c", 0))
 		})
+	}
+}
+
+// jamTransfer leaves a node as hashicorp/raft#696 does: Raft believes for good that a leadership transfer is in progress.
+// Package membership avoids the sequence that causes this, so the test sets Raft's flag directly.
+func jamTransfer(n *Node) {
+	flag := reflect.ValueOf(n.raft).Elem().FieldByName("leaderState").FieldByName("leadershipTransferInProgress")
+	atomic.StoreInt32((*int32)(flag.Addr().UnsafePointer()), 1)
+}
+
+// make chaos repeats this test, and limits the time without grants.
+func TestLeaderWithStuckTransferHandsOverAndExits(t *testing.T) {
+	t.Parallel()
+	c := openStallCluster(t, 3, func(cfg *Config) {
+		cfg.ElectionTimeout = DefaultConfig().ElectionTimeout
+		cfg.handOverAfter = 0 // the default
+		cfg.Hold = testTimeout
+	})
+	stuck := c.followers[0]
+	jamTransfer(stuck)
+
+	start := time.Now()
+	testutil.Until(t, "led by the stuck node", func() bool {
+		_ = c.leader.Transfer(t.Context(), stuck.id) // on a slow machine, another node can win
+		return stuck.proposer.blockedTerm.Load() != 0
+	})
+	acquire(t, c.followers[1], forHolder("a", 0))
+	gap := time.Since(start)
+	t.Logf("grants resumed after %v", gap.Round(time.Millisecond))
+	if *maxGrantGap > 0 && gap > *maxGrantGap {
+		t.Errorf("want at most %v", *maxGrantGap)
+	}
+
+	// The node works as a follower, but that is no recovery.
+	acquire(t, stuck, forHolder("b", 0))
+	testutil.Until(t, "exited", func() bool {
+		return c.log.Count("a leadership transfer blocks all writes, and another node has taken over") == 1
+	})
+}
+
+func TestStuckLeaderHandsOverButStaysIfTheQuorumNeedsIt(t *testing.T) {
+	t.Parallel()
+	c := openStallCluster(t, 2, func(cfg *Config) {
+		cfg.exitAfter = time.Nanosecond
+		cfg.Hold = testTimeout
+	})
+	jamTransfer(c.leader)
+
+	acquire(t, c.leader, forHolder("a", 0))
+	c.letWatchdogsAsk()
+	c.wantNoExit()
+}
+
+func TestLeaderThatRecoversStays(t *testing.T) {
+	t.Parallel()
+	var log testutil.LogBuffer
+	c := openStallCluster(t, 3, func(cfg *Config) {
+		cfg.exitAfter = time.Hour
+		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	})
+	resume := c.hang(c.leader)
+	doAsync(c.leader, forHolder("a", 0))
+	successor, _ := roles(t, c.followers)
+
+	resume()
+	testutil.Until(t, "recovered", func() bool { return log.Count("recovered from the stall") > 0 })
+	testutil.Await(t, func() error { return successor.Transfer(t.Context(), c.leader.id) })
+	acquire(t, c.leader, forHolder("b", 0))
+}
+
+func TestIdleLeaderDoesNotStall(t *testing.T) {
+	t.Parallel()
+	c := openStallCluster(t, 1)
+	w := &watchdog{node: c.leader}
+	testutil.Until(t, "idle", func() bool { return !w.hasWork() && c.leader.store.Stall() == 0 })
+	for range 100 {
+		w.measure()
+	}
+	if w.stalledFor != 0 {
+		t.Errorf("stalled for %v, want 0", w.stalledFor)
+	}
+}
+
+// To the watchdog, a process that was frozen looks as if a long time had passed between two polls.
+func TestFreezeCountsAsOnePoll(t *testing.T) {
+	t.Parallel()
+	c := openStallCluster(t, 1)
+	w := &watchdog{node: c.leader}
+	c.hang(c.leader)
+	doAsync(c.leader, forHolder("a", 0))
+	testutil.Until(t, "writing for a long time", func() bool { return c.leader.store.Stall() > c.leader.cfg.handOverAfter })
+
+	w.measure()
+	if w.stalledFor != watchdogPoll {
+		t.Errorf("stalled for %v, want %v", w.stalledFor, watchdogPoll)
 	}
 }
 
