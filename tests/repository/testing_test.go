@@ -9,17 +9,25 @@ import (
 	"testing"
 )
 
-const testingPage = root + "/docs/concepts/testing.md"
+const (
+	testingPage     = root + "/docs/concepts/testing.md"
+	workaroundsPage = root + "/docs/concepts/raft-workarounds.md"
+)
 
-// The page names each test in a link to its file.
-func TestTestingPageNamesExistingTests(t *testing.T) {
-	page := read(t, testingPage)
+func TestTestingPageNamesExistingTests(t *testing.T) { checkTestLinks(t, testingPage) }
+
+func TestWorkaroundsPageNamesExistingTests(t *testing.T) { checkTestLinks(t, workaroundsPage) }
+
+// checkTestLinks checks that a page names each test in a link to its file.
+func checkTestLinks(t *testing.T, path string) {
+	t.Helper()
+	page := read(t, path)
 
 	var linked []string
 	for _, match := range regexp.MustCompile(`\[(Test\w+)\]\(([^)]+)\)`).FindAllStringSubmatch(page, -1) {
 		name, file := match[1], match[2]
 		linked = append(linked, name)
-		source := read(t, filepath.Join(filepath.Dir(testingPage), file))
+		source := read(t, filepath.Join(filepath.Dir(path), file))
 		if !strings.Contains(source, "\nfunc "+name+"(") {
 			t.Errorf("%s has no test %s", file, name)
 		}

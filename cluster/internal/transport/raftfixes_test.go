@@ -23,6 +23,12 @@ func startFollower(t *testing.T) (*raft.Raft, raft.LogStore, *RaftTransport) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { follower.Shutdown().Error() })
+	return follower, store, transportTo(t, inbound)
+}
+
+// transportTo returns a transport whose connections all lead to inbound.
+func transportTo(t *testing.T, inbound *RaftTransport) *RaftTransport {
 	leader := NewRaft(RaftConfig{
 		Dial: func(context.Context, string, string) (net.Conn, error) {
 			client, server := net.Pipe()
@@ -32,13 +38,10 @@ func startFollower(t *testing.T) (*raft.Raft, raft.LogStore, *RaftTransport) {
 		},
 		Observe:     func(raft.ServerID, raft.ServerAddress, error) {},
 		LimitCommit: func(index uint64) uint64 { return index },
-		Logger:      cfg.Logger,
+		Logger:      hclog.NewNullLogger(),
 	})
-	t.Cleanup(func() {
-		leader.Close()
-		follower.Shutdown().Error()
-	})
-	return follower, store, leader
+	t.Cleanup(func() { leader.Close() })
+	return leader
 }
 
 type monotonicStore struct{ raft.LogStore }
@@ -92,5 +95,30 @@ func TestFollowerAcceptsEntriesAfterAConflictAtTheSnapshotsIndex(t *testing.T) {
 	}
 	if request.PrevLogEntry != 3 {
 		t.Error("Raft's request was modified")
+	}
+}
+
+func TestHeartbeatsTakeNoFastPath(t *testing.T) {
+	inbound := NewRaft(RaftConfig{Logger: hclog.NewNullLogger()})
+	defer inbound.Close()
+	fastPath := make(chan raft.RPC, 1)
+	inbound.SetHeartbeatHandler(func(rpc raft.RPC) { fastPath <- rpc })
+
+	leader := transportTo(t, inbound)
+	sent := make(chan error)
+	go func() {
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: 1}
+		sent <- leader.AppendEntries("follower", "", heartbeat, new(raft.AppendEntriesResponse))
+	}()
+
+	var rpc raft.RPC
+	select {
+	case rpc = <-inbound.Consumer():
+	case rpc = <-fastPath:
+		t.Error("the heartbeat has bypassed Raft's main goroutine")
+	}
+	rpc.Respond(new(raft.AppendEntriesResponse), nil)
+	if err := <-sent; err != nil {
+		t.Error(err)
 	}
 }
