@@ -31,6 +31,21 @@ async function exceedListing(server, optionsOf = () => ({})) {
   }
 }
 
+/**
+ * Confirms the dialog, and lets the change of somebody else reach the server just ahead of the dialog's first request to
+ * action. It checks that the server has rejected that request.
+ */
+async function submitOvertaken(page, verb, action, otherChange) {
+  async function overtake(route) {
+    await otherChange();
+    await route.continue();
+  }
+  await page.route(`**/${action}`, overtake, { times: 1 });
+  const firstResponse = page.waitForResponse(`**/${action}`);
+  await submit(page, verb);
+  assert.equal((await firstResponse).status(), 409);
+}
+
 for (const { mode, start, links, groupButtons } of [
   { mode: "cluster", start: startServer, links: ["Semaphores", "Nodes"], groupButtons: ["Add group"] },
   { mode: "Redis", start: startRedisMode, links: ["Semaphores"], groupButtons: [] },
@@ -128,7 +143,7 @@ browserTest("a pause holds the queue until it is resumed", async (t, open) => {
   await says(section(page, "Why requests wait"), /The semaphore is paused\.The pause ends in/);
   await server.enqueue("db", "first", { group: "acme" });
   await button(page, "Resume").click();
-  await confirm(page, "Resume");
+  await submitOvertaken(page, "Resume", "pause", () => server.post("db", "pause", { duration_ms: 600_000 }));
   await shows(holders(page), ["first"]);
   await shows(column(section(page, "Groups"), "Group"), ["acme"]);
 });
@@ -285,6 +300,19 @@ browserTest("a semaphore is created and edited, and mistakes are explained", asy
   );
 });
 
+browserTest("an edit repeats the current capacity and rate, and not those that its form shows", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("llm", 1, { rate: 10, rate_period_ms: 1000 });
+  const page = await open(server, "/semaphores/llm");
+  await button(page, "Edit settings").click();
+  await page.locator("[name=rate_burst]").fill("5");
+  const otherChange = () => server.post("llm", "resize", { capacity: 2, rate: 20, rate_period_ms: 1000 });
+  await submitOvertaken(page, "Save", "resize", otherChange);
+
+  const { capacity, rate, rate_burst } = await server.info("llm");
+  assert.deepEqual({ capacity, rate, rate_burst }, { capacity: 2, rate: 20, rate_burst: 5 });
+});
+
 browserTest("a group is added, paused, and loses its limit but not its other settings", async (t, open) => {
   const server = await startServer(t);
   await server.create("llm", 10);
@@ -301,10 +329,11 @@ browserTest("a group is added, paused, and loses its limit but not its other set
   await submit(page, "Save");
   assert.deepEqual(await acme(), { limit: 0, weight: 3, budget: 5000 });
 
+  // Removing the limit sets the other settings again, including a weight that the form does not show yet.
   await button(page, "Edit acme").click();
   await field(page, "Limit").fill("");
-  await submit(page, "Save");
-  assert.deepEqual(await acme(), { limit: -1, weight: 3, budget: 5000 });
+  await submitOvertaken(page, "Save", "groups", () => server.post("llm", "groups", { group: "acme", weight: 4 }));
+  assert.deepEqual(await acme(), { limit: -1, weight: 4, budget: 5000 });
 
   await button(page, "Pause acme").click();
   await field(page, "Duration").fill("1h");

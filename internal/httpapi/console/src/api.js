@@ -1,7 +1,10 @@
 // The client of the JSON API. URLs are relative, so the console also works under a reverse proxy's path prefix.
+import { t } from "./i18n.js";
+import { InputError } from "./settings.js";
 
 const CREDENTIALS = "semserver.credentials";
 const TIMEOUT_MS = 10_000;
+const RETRY_DELAY_MS = 50;
 const SERVER_CACHE_MS = 1000;
 const MAX_PAGES = 10;
 const MAX_ROWS = 200;
@@ -47,6 +50,25 @@ async function change(method, path, body) {
     lastChange = Date.now();
     events.dispatchEvent(new Event("change"));
   }
+}
+
+/**
+ * Posts a change with the semaphore's current revision, so that a request that has timed out cannot undo a later change.
+ * bodyFor gets the semaphore at that revision, and returns the body. If another change comes in between, it runs again.
+ */
+async function revise(path, action, bodyFor) {
+  const deadline = performance.now() + TIMEOUT_MS;
+  while (performance.now() < deadline) {
+    const current = await request("GET", path);
+    const body = await bodyFor(current);
+    try {
+      return await change("POST", `${path}/${action}`, { ...body, if_revision: current.revision });
+    } catch (error) {
+      if (error.code !== "CONFLICT") throw error;
+    }
+    await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS));
+  }
+  throw new InputError(t.keepsChanging);
 }
 
 export function signIn(user, password) {
@@ -103,16 +125,33 @@ export const history = (path) => read(`${path}/history`);
 export const listNodes = () => read("/v1/nodes");
 export const overview = (path) => read(`${path}/overview`, { count: MAX_ROWS });
 export const create = (path, settings) => change("PUT", path, settings);
-export const setGroup = (path, group, settings) => change("POST", `${path}/groups`, { group, ...settings });
 export const cancel = (path, { holder }) => change("POST", `${path}/cancel`, { holder });
 
-/** Pauses a group, or the whole semaphore if group is undefined. 0 ends the pause. */
+/** Pauses a group, or the whole semaphore if group is undefined. */
 export const pause = (path, ms, group) => change("POST", `${path}/pause`, { duration_ms: ms, group });
 
-/** The API requires a capacity. If changes has none, this reads the current one, which the page may not know yet. */
-export async function resize(path, changes) {
-  const capacity = changes.capacity ?? (await request("GET", path)).capacity;
-  return change("POST", `${path}/resize`, { ...changes, capacity });
+/** Ends the pause of a group, or that of the whole semaphore if group is undefined. */
+export const resume = (path, group) => revise(path, "pause", () => ({ duration_ms: 0, group }));
+
+/** settingsFor gets the current semaphore, and returns the settings to change. The API always requires a capacity. */
+export const resize = (path, settingsFor) =>
+  revise(path, "resize", (current) => ({ capacity: current.capacity, ...settingsFor(current) }));
+
+/** settingsFor returns the settings to change. What it reads is at least as new as the revision of the change. */
+export const setGroup = (path, group, settingsFor) =>
+  revise(path, "groups", async () => ({ group, ...(await settingsFor()) }));
+
+/** Returns the current state of a group, or {} if it has no override and is not in use. */
+export async function findGroup(path, name) {
+  let cursor;
+  do {
+    const query = new URLSearchParams({ count: 1000, ...(cursor && { cursor }) });
+    const page = await request("GET", `${path}/groups?${query}`);
+    const found = page.groups.find(({ group }) => group === name);
+    if (found) return found;
+    cursor = page.next_cursor;
+  } while (cursor);
+  return {};
 }
 
 export const remove = (path, force) => change("DELETE", `${path}?force=${force}`);

@@ -119,6 +119,15 @@ export function checkLeases(form) {
 export const toForm = (settings, owner) => Object.assign({}, ...settings.map((setting) => setting.toForm(owner)));
 
 /**
+ * Returns the texts that the user has edited, and the current ones for all other inputs. A request can have to repeat
+ * an input that was not edited, such as the rate of a new burst, and somebody else may have changed that meanwhile.
+ */
+export function merge(before, after, current) {
+  const edited = Object.entries(after).filter(([name, text]) => text.trim() !== before[name]);
+  return { ...current, ...Object.fromEntries(edited) };
+}
+
+/**
  * Returns a request with the settings whose texts differ between two forms. Sending the others would undo what
  * somebody else has changed in the meantime. It throws an InputError.
  */

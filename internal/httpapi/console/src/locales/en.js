@@ -300,6 +300,7 @@ export default {
   cancel: "Cancel",
   save: "Save",
   uncertain: "The server did not respond. The change may have been applied.",
+  keepsChanging: "Others kept changing this semaphore. Try again.",
   newSemaphore: "New semaphore",
   create: "Create",
   createHint: "Only the name and the capacity are required.",

@@ -289,6 +289,7 @@ export default {
   cancel: "取消",
   save: "保存",
   uncertain: "服务器无响应，操作可能已经生效。",
+  keepsChanging: "该信号量一直在被其他人修改，请重试。",
   newSemaphore: "新建信号量",
   create: "创建",
   createHint: "只有名称和容量是必填项。",

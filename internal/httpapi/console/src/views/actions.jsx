@@ -9,6 +9,7 @@ import {
   checkLeases,
   GROUP_SETTINGS,
   InputError,
+  merge,
   parseDuration,
   semaphoreSettings,
   toForm,
@@ -75,9 +76,13 @@ export function edit(semaphore, mode, focus) {
     wide: true,
     fields: <Inputs texts={before} focus={focus} />,
     async run(form) {
-      const body = changes(settings, before, form);
+      const edits = changes(settings, before, form);
       checkLeases(form);
-      if (Object.keys(body).length > 0) await api.resize(semaphore.path, body);
+      if (Object.keys(edits).length === 0) return;
+
+      await api.resize(semaphore.path, (current) =>
+        changes(settings, before, merge(before, form, toForm(settings, current))),
+      );
     },
   };
 }
@@ -104,7 +109,7 @@ export function addGroup(semaphore) {
       if (group === "") throw new InputError(t.required, "group");
       const body = changes(settings, empty, form);
       if (Object.keys(body).length === 0) throw new InputError(t.noGroupSetting);
-      await api.setGroup(semaphore.path, group, body);
+      await api.setGroup(semaphore.path, group, () => body);
     },
   };
 }
@@ -112,6 +117,13 @@ export function addGroup(semaphore) {
 export function editGroup(semaphore, group, focus) {
   const settings = GROUP_SETTINGS;
   const before = toForm(settings, group);
+
+  // The API can remove a limit or a weight only by removing all settings. The request then sets the others again.
+  function bodyFor(texts) {
+    const reset = ["limit", "weight"].some((name) => before[name] !== "" && texts[name].trim() === "");
+    return reset ? { reset, ...changes(settings, toForm(settings, {}), texts) } : changes(settings, before, texts);
+  }
+
   return {
     permission: "sem.group",
     verb: t.save,
@@ -120,12 +132,12 @@ export function editGroup(semaphore, group, focus) {
     wide: true,
     fields: <Inputs texts={before} placeholders={groupDefaults(semaphore)} focus={focus} />,
     async run(form) {
-      // The API can remove a limit or a weight only by removing all settings. The request then sets the others again.
-      const reset = ["limit", "weight"].some((name) => before[name] !== "" && form[name].trim() === "");
-      const body = reset
-        ? { reset, ...changes(settings, toForm(settings, {}), form) }
-        : changes(settings, before, form);
-      if (Object.keys(body).length > 0) await api.setGroup(semaphore.path, group.group, body);
+      if (Object.keys(bodyFor(form)).length === 0) return;
+
+      await api.setGroup(semaphore.path, group.group, async () => {
+        const current = await api.findGroup(semaphore.path, group.group);
+        return bodyFor(merge(before, form, toForm(settings, current)));
+      });
     },
   };
 }
@@ -150,7 +162,7 @@ export const resume = ({ name, path }, group) => ({
   verb: t.resume,
   title: group ? t.resumeGroupTitle(groupName(group)) : t.resumeTitle(name),
   hint: t.resumeHint,
-  run: () => api.pause(path, 0, group?.group),
+  run: () => api.resume(path, group?.group),
 });
 
 export const togglePause = (semaphore, group) =>
