@@ -73,6 +73,8 @@ function Grants.write_optional_parts(member, terms)
   if terms.expires_at ~= terms.score then
     Keys.write('ZADD', Keys.leases, Util.decimal(terms.expires_at), member)
     Sem.has_leases = 1
+  elseif Sem.has_leases == 1 then
+    Keys.write('ZREM', Keys.leases, member) -- its previous lease may have had a quarantine
   end
   if terms.permits == 1 then
     return 0
@@ -168,15 +170,16 @@ function Grants.expire(grant)
   end
 
   -- The current QUARANTINE applies. The score may include another, because a resize does not visit the grants.
-  local free_at = grant.expires_at
-  if grant.origin ~= Record.QUARANTINED and grant.origin ~= Record.RAW then
-    free_at = free_at + Sem.quarantine_ms
+  local quarantine_ms = Sem.quarantine_ms
+  if grant.origin == Record.QUARANTINED or grant.origin == Record.RAW then
+    quarantine_ms = 0
   end
+  local free_at = grant.expires_at + quarantine_ms
 
   local used_until = math.min(Call.now, free_at)
   Sem.last_used_at = math.max(Sem.last_used_at, used_until)
 
-  if free_at < Call.now then
+  if quarantine_ms == 0 or free_at < Call.now then
     Grants.remove(grant)
   else
     quarantine(grant, free_at)

@@ -54,7 +54,7 @@ end
 
 -- expire_now ends a lease early.
 function Leases.expire_now(grant)
-  grant.expires_at = Call.now - 1
+  grant.expires_at = Call.now
   Grants.expire(grant)
 end
 
