@@ -2,7 +2,7 @@ package script
 
 import (
 	"fmt"
-	"math/rand/v2"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -14,117 +14,138 @@ import (
 )
 
 // TestAgreesWithClusterMode sends random batches to the library and to the state machine of cluster mode, and
-// compares all results and events. Every other seed also uses priorities, pauses, rates and budgets.
+// compares all results and events. It fails if a request has a field that was never drawn, such as a new setting.
 func TestAgreesWithClusterMode(t *testing.T) {
 	f := newFixture(t)
 	f.limits.MaxWaiters = 3
-	for seed := range uint64(120) {
+	drawn := coverage{}
+	for seed := range uint64(250) {
 		f.raw("FLUSHALL")
 		f.tickets = 0
-		random, state, a := rand.New(rand.NewPCG(seed, 0)), fsm.New(), f.server("a")
+		g := newGenerator(seed)
+		state := fsm.New()
+		a := f.server("a")
+		clusterClient := newModeClient()
+		redisClient := newModeClient()
+
 		var history []string
 		for range 40 {
-			f.advance(pick(random, 0, 0, 100*time.Millisecond))
-			batch := make([]any, 1+random.IntN(6))
+			f.advance(pick(g, 0, 0, step))
+			batch := make([]any, 1+g.IntN(6))
 			for i := range batch {
-				batch[i] = randomRequest(random)
-				if seed%2 == 1 {
-					batch[i] = withThrottle(random, batch[i].(semaphore.Request))
-				}
-				history = append(history, fmt.Sprintf("\n%s %T%+[2]v", f.now.Format("05.0"), batch[i]))
+				batch[i] = g.request()
+				drawn.add(batch[i])
+				history = append(history, fmt.Sprintf("\n%s %s", f.now.Format("05.0"), format(batch[i])))
 			}
-			want := describe(f.applyTo(state, batch))
-			if got := describe(a.do(batch...)); !reflect.DeepEqual(got, want) {
+
+			want := describe(clusterClient.learn(f.applyTo(state, clusterClient.fillIn(batch))))
+			got := describe(redisClient.learn(a.do(redisClient.fillIn(batch)...)))
+			if !reflect.DeepEqual(got, want) {
 				t.Fatalf("seed %d: %v\ngot  %q\nwant %q", seed, history, got, want)
 			}
 			a.checkInvariants()
 		}
 	}
-}
 
-func pick[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
-
-// randomRequest returns a request whose deadlines fall between the steps of the clock.
-func randomRequest(random *rand.Rand) semaphore.Request {
-	const ms = time.Millisecond
-	setting := func(d time.Duration) semaphore.OptionalDuration {
-		return pick(random, semaphore.OptionalDuration{}, semaphore.OptionalDuration{}, semaphore.Some(d))
-	}
-	holder, capacity := fmt.Sprint(random.IntN(7)), random.Int64N(6)
-	owner := pick(random, "", "", "p1", "p2")
-	lease := pick(random, 0, 0, 150*ms, 450*ms, semaphore.Persist)
-	settings := semaphore.Settings{Lease: setting(250 * ms), MaxLease: setting(350 * ms)}
-	if random.IntN(3) == 0 {
-		settings.MaxWaiters = semaphore.SomeInt(random.Int64N(5))
-	}
-	switch random.IntN(10) {
-	case 0:
-		settings.Quarantine, settings.MaxHold = setting(200*ms), setting(550*ms)
-		return semaphore.Create{Key: "k", Capacity: capacity, Settings: settings, IfAbsent: pick(random, false, true)}
-	case 1:
-		return pick[semaphore.Request](random, semaphore.Resize{Key: "k", Capacity: capacity, Settings: settings},
-			semaphore.Delete{Key: "k", Force: pick(random, false, true)}, semaphore.Cancel{Key: "k", Holder: holder, Owner: owner})
-	case 2:
-		return pick[semaphore.Request](random, semaphore.Inspect{Key: "k"}, semaphore.Position{Key: "k", Holder: holder})
-	case 3:
-		return semaphore.Renew{Key: "k", Holder: holder, Lease: lease}
-	case 4, 5:
-		return semaphore.Release{Key: "k", Holder: holder, Owner: owner}
-	}
-	var template *semaphore.Template
-	if random.IntN(4) == 0 {
-		settings.Quarantine, settings.MaxHold = setting(200*ms), setting(550*ms)
-		template = semaphore.NewTemplate(pick(random, semaphore.OptionalInt{}, semaphore.SomeInt(random.Int64N(6))), settings, nil)
-	}
-	return semaphore.Acquire{
-		Key: "k", Holder: holder, Permits: pick[int64](random, 1, 1, 1, 2), Lease: lease, Wait: pick(random, 0, time.Hour),
-		Create: random.IntN(8) == 0, Capacity: capacity, NewToken: random.IntN(8) == 0, Template: template,
-		MaxWaiters: pick[int64](random, 0, 0, 0, 1, 3), Owner: owner,
+	for _, field := range slices.Sorted(maps.Keys(drawn)) {
+		if !drawn[field] {
+			t.Errorf("%s was never set; draw it in generator_test.go", field)
+		}
 	}
 }
 
-// withThrottle adds a priority, a cost, a rate or a budget to a request, or replaces it by a pause or a listing.
-//
-// Each bucket gains a token in a whole number of nanoseconds. The state machine would round other times up, and could
-// then report a delay that is a millisecond longer.
-func withThrottle(random *rand.Rand, request semaphore.Request) semaphore.Request {
-	const ms = time.Millisecond
-	var unset semaphore.OptionalRate
-	off := semaphore.OptionalRate{Set: true}
-	rate := pick(random, unset, unset, off, semaphore.NewRate(8, 1013*ms, 0), semaphore.NewRate(4, 709*ms, 3))
-	budget := pick(random, unset, off, semaphore.NewBudget(40, 1117*ms, 0), semaphore.NewBudget(20, 311*ms, 30))
-
-	switch r := request.(type) {
-	case semaphore.Create:
-		r.Settings.Rate = rate
-		r.Settings.Budget = budget
-		return r
-	case semaphore.Resize:
-		r.Settings.Rate = rate
-		r.Settings.Budget = budget
-		return r
-	case semaphore.Acquire:
-		r.Priority = pick(random, 0, 0, 100*ms, 200*ms, semaphore.MaxPriority)
-		r.Cost = pick[int64](random, 0, 1, 5, 15, 30)
-		if r.Template != nil {
-			settings := r.Template.Settings.With(semaphore.Settings{Rate: rate, Budget: budget})
-			r.Template = semaphore.NewTemplate(r.Template.Capacity, settings, nil)
-		}
-		return r
-	case semaphore.Release:
-		if random.IntN(3) > 0 {
-			r.Cost = semaphore.SomeInt(pick[int64](random, 0, 3, 25, 1000))
-		}
-		return r
-	case semaphore.Renew:
-		return pick[semaphore.Request](random, r,
-			semaphore.Pause{Key: "k", Duration: pick(random, 0, 50*ms, 200*ms)},
-			semaphore.Resize{Key: "k", Capacity: 1 + random.Int64N(5), Settings: semaphore.Settings{Rate: rate, Budget: budget}},
-			semaphore.Inspect{Key: "k"},
-			semaphore.Holders{Key: "k", Count: 100},
-			semaphore.Waiters{Key: "k", Count: 100})
+// walk visits the fields of a request, and those of the structs in it.
+func walk(path string, value reflect.Value, visit func(path string, value reflect.Value)) {
+	visit(path, value)
+	value = reflect.Indirect(value)
+	if value.Kind() != reflect.Struct {
+		return
 	}
-	return request
+	for field, fieldValue := range value.Fields() {
+		if !slices.Contains(notCompared, field.Name) {
+			walk(path+"."+field.Name, fieldValue, visit)
+		}
+	}
+}
+
+// format returns the type of a request, and the fields that are set.
+func format(request any) string {
+	text := reflect.TypeOf(request).Name()
+	walk("", reflect.ValueOf(request), func(path string, value reflect.Value) {
+		if !value.IsZero() && reflect.Indirect(value).Kind() != reflect.Struct {
+			text += fmt.Sprintf(" %s=%v", path[1:], value)
+		}
+	})
+	return text
+}
+
+// coverage records for each field of the requests, such as "Resize.Settings.Lease", whether it has ever been set.
+type coverage map[string]bool
+
+// notCompared lists the fields that the comparison leaves out.
+var notCompared = []string{
+	"Group", "HasGroup", "Groups", "GroupLimit", // Redis mode has no groups
+	"User", "Async", "GeneratedHolder", // the library never sees them
+	"Cursor", "WithSlots", // cursors and slots differ between the modes
+}
+
+func (c coverage) add(request any) {
+	walk(reflect.TypeOf(request).Name(), reflect.ValueOf(request), func(path string, value reflect.Value) {
+		c[path] = c[path] || !value.IsZero()
+	})
+}
+
+// modeClient remembers the numbers that one mode has handed out, because those of the other mode differ.
+type modeClient struct {
+	revision int64            // from the latest Inspect
+	tokens   map[string]int64 // of each holder's latest grant
+}
+
+func newModeClient() *modeClient { return &modeClient{tokens: map[string]int64{}} }
+
+// fillIn returns a copy of a batch in which the remembered numbers replace lastSeen.
+func (c *modeClient) fillIn(batch []any) []any {
+	filled := slices.Clone(batch)
+	for i, request := range batch {
+		switch r := request.(type) {
+		case semaphore.Resize:
+			r.IfRevision = replaceLastSeen(r.IfRevision, c.revision)
+			filled[i] = r
+		case semaphore.Pause:
+			r.IfRevision = replaceLastSeen(r.IfRevision, c.revision)
+			filled[i] = r
+		case semaphore.Renew:
+			r.Token = replaceLastSeen(r.Token, c.tokens[r.Holder])
+			filled[i] = r
+		case semaphore.Release:
+			r.Token = replaceLastSeen(r.Token, c.tokens[r.Holder])
+			filled[i] = r
+		case semaphore.Check:
+			r.Token = replaceLastSeen(r.Token, c.tokens[r.Holder])
+			filled[i] = r
+		}
+	}
+	return filled
+}
+
+func replaceLastSeen(drawn, seen int64) int64 {
+	if drawn == lastSeen && seen != 0 {
+		return seen
+	}
+	return drawn
+}
+
+// learn remembers the numbers in results, and returns results.
+func (c *modeClient) learn(results []Result) []Result {
+	for _, r := range results {
+		switch value := r.Value.(type) {
+		case *semaphore.Info:
+			c.revision = value.Revision
+		case *semaphore.Grant:
+			c.tokens[value.Holder] = max(c.tokens[value.Holder], value.Token)
+		}
+	}
+	return results
 }
 
 // applyTo executes a batch in cluster mode, with the tickets that the next call will have.
@@ -154,7 +175,7 @@ func (f *fixture) applyTo(state *fsm.State, batch []any) (results []Result) {
 	return results
 }
 
-// describe formats results, followed by events, without tokens and slots, which may differ between the modes.
+// describe formats results, followed by events, without tokens, revisions and slots, which may differ between the modes.
 func describe(results []Result) []string {
 	var replies, events []string
 	for _, r := range results {
@@ -164,7 +185,7 @@ func describe(results []Result) []string {
 		case Deleted:
 			continue
 		case *semaphore.Grant:
-			r.Value = []any{value.Holder, value.Lease, value.Replayed, value.Reissued}
+			r.Value = []any{value.Holder, value.Lease, value.Reason, value.Replayed, value.Reissued}
 		case *semaphore.Info:
 			value.LastToken, value.FencingRows, value.Groups = 0, 0, 0
 			value.MinToken = 0
@@ -176,7 +197,7 @@ func describe(results []Result) []string {
 				value.Rows[i].Slot = 0
 			}
 		}
-		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v %v", r.Ticket, r.Value, r.Err, roundUp(r.RetryAfter)), "")
+		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v %v %v", r.Ticket, r.Value, r.Err, roundUp(r.RetryAfter), r.LeaseReason), "")
 		if r.Event {
 			events = append(events, text)
 		} else {
