@@ -3,6 +3,8 @@
 package sdk
 
 import (
+	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -45,13 +47,72 @@ func TestLossNoticedByRelease(t *testing.T) {
 	})
 }
 
+// wantLostBecause is like wantLost, and checks that the error names the cause.
+func (t *task) wantLostBecause(cause string) {
+	t.Helper()
+	t.wantLost()
+	if !strings.Contains(t.message, cause) {
+		t.Errorf("%s: got %q, want the cause %s", t.command, t.message, cause)
+	}
+}
+
 func TestLossByMaxHold(t *testing.T) {
 	run(t, commonModes, func(f *fixture) {
 		f.do("SEM.CREATE", "s", 1, "MAXHOLD", 4500)
-		f.client().hold("s", shortLease, "failopen=1").wantLost()
+		f.client().hold("s", shortLease, "failopen=1").wantLostBecause("MAXHOLD")
 		if got := f.info("s", "renewals"); got > 30 {
 			f.Errorf("got %d renewals, which is a busy loop", got)
 		}
+	})
+}
+
+// No renewal is answered, so only the grant can tell the library that the work would have to end without the outage too.
+func TestLossByMaxHoldBelowFirstLease(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		f.do("SEM.CREATE", "s", 2, "MAXHOLD", 4500)
+		network := f.proxy()
+		holder := f.client("addrs="+network.Addr, "retry=1000").hold("s", "permits=2", "failopen=1")
+		network.Shut()
+		holder.wantLostBecause("MAXHOLD")
+	})
+}
+
+func TestLossByLoweredMaxHold(t *testing.T) {
+	run(t, bothBackends, func(f *fixture) {
+		holder := f.client().hold("s", "capacity=1", "lease=9000", "failopen=1")
+		f.do("SEM.RESIZE", "s", 1, "MAXHOLD", 1)
+		holder.wantLostBecause("MAXHOLD")
+	})
+}
+
+// shortenLease lowers MAXLEASE below the lease of a holder, and waits until its library has the shorter lease.
+func (f *fixture) shortenLease(name string, holder *task) {
+	f.Helper()
+	const maxLease = 5000
+	f.do("SEM.RESIZE", name, 1, "LEASE", maxLease, "MAXLEASE", maxLease)
+	f.awaitRenewal(name)
+	f.poll(func() error {
+		if remaining := holder.inspect().remainingMS; remaining > maxLease {
+			return fmt.Errorf("%v ms remain, want at most %d", remaining, maxLease)
+		}
+		return nil
+	})
+}
+
+// A short lease is no sign of MAXHOLD, and a lease that ends at MAXHOLD can still be revoked before that.
+func TestLossOfShortenedLeaseNamesItsCause(t *testing.T) {
+	run(t, bothBackends, func(f *fixture) {
+		c := f.client()
+		f.do("SEM.CREATE", "capped", 1, "MAXHOLD", 15_000)
+		capped := c.hold("capped")
+		f.do("SEM.DELETE", "capped", "FORCE")
+
+		shortened := c.hold("s", "capacity=1", "lease=9000")
+		f.shortenLease("s", shortened)
+		f.revoke("s", shortened)
+
+		shortened.wantLostBecause("not_held")
+		capped.wantLostBecause("deleted")
 	})
 }
 

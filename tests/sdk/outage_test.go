@@ -233,6 +233,18 @@ func TestFailOpenWorkOutlastsPermit(t *testing.T) {
 	})
 }
 
+// A lease that MAXLEASE has shortened could have been renewed, so the outage is the only cause of the loss.
+func TestFailOpenWorkOutlastsShortenedLease(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		network := f.proxy()
+		holder := f.client("addrs="+network.Addr, "retry=1000").hold("s", "capacity=1", "lease=9000", "failopen=1")
+		f.shortenLease("s", holder)
+		network.Shut()
+		holder.wantReportedLost()
+		holder.wantWorkContinues()
+	})
+}
+
 // The lease is shorter than the retry timeout, so it runs out before the client declares an outage.
 func TestFailOpenWorkOutlastsSilentServer(t *testing.T) {
 	run(t, commonHealthyModes, func(f *fixture) {

@@ -69,7 +69,7 @@ func (s *unsteadyServer) acquire(args []any, index int) (reply string) {
 		label = args[i+1].(string)
 	}
 	s.granted = append(s.granted, label)
-	return fmt.Sprintf("*5\r\n$1\r\nh\r\n:%d\r\n:0\r\n:3600000\r\n:0\r\n", len(s.granted))
+	return fmt.Sprintf("*6\r\n$1\r\nh\r\n:%d\r\n:0\r\n:3600000\r\n:0\r\n$4\r\nnone\r\n", len(s.granted))
 }
 
 func orderedLibraries(l library) bool { return l.keepsOrder }

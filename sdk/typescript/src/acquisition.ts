@@ -3,7 +3,7 @@ import { hostname } from "node:os";
 import { onAbort } from "./async.js";
 import type { Context } from "./context.js";
 import { isUnreachable, NoPermitError, QueueFullError, rejection, ServerError } from "./errors.js";
-import { Lease } from "./lease.js";
+import { Lease, type RenewalReply } from "./lease.js";
 import { type AcquireOptions, keywordArguments } from "./options.js";
 import { Permit, type SlotRange } from "./permit.js";
 import { type Command, ErrorReply } from "./resp.js";
@@ -11,7 +11,9 @@ import type { Outcome } from "./waits.js";
 
 const HOLDER_PREFIX = `${hostname()}-${process.pid}`;
 
-type GrantReply = [holder: string, token: number, slot: number, leaseMs: number, replayed: number, slots?: SlotRange[]];
+type GrantFields = [holder: string, token: number, slot: number, leaseMs: number, replayed: number];
+/** Only a request with SLOTS gets the ranges. */
+type GrantReply = [...GrantFields, reason: string] | [...GrantFields, ranges: SlotRange[], reason: string];
 
 /** One call to `Client.acquire`. All attempts use the same holder, so a retry never takes a second permit. */
 export class Acquisition {
@@ -106,28 +108,31 @@ export class Acquisition {
       LABEL: label,
     });
     if (permits > 1) options.push("PERMITS", permits, "SLOTS");
-    return ["SEM.ACQUIRE", this.#name, "HOLDER", this.#holder, "RETRYAFTER", ...options];
+    return ["SEM.ACQUIRE", this.#name, "HOLDER", this.#holder, "RETRYAFTER", "REASON", ...options];
   }
 
   /** Turns a grant into a permit with a fresh lease. Returns undefined if the grant has expired on its way. */
   async #accept(reply: GrantReply, requestedAt: number): Promise<Permit | undefined> {
-    const [, token, slot, leaseMs, replayed, ranges] = reply;
-    const slots: SlotRange[] = ranges ?? [[slot, slot]]; // only a request with SLOTS gets the ranges
-    const grant = { name: this.#name, holder: this.#holder, token, sentAt: requestedAt, leaseMs };
+    const [, token, slot, leaseMs, replayed] = reply;
+    const slots: SlotRange[] = reply.length === 7 ? reply[5] : [[slot, slot]];
+    const reason = reply.at(-1) as string;
+    const grant = { name: this.#name, holder: this.#holder, token, sentAt: requestedAt, leaseMs, reason };
 
     // After a long wait or a lost reply, the lease has started at an unknown time. A renewal restarts it.
     const fresh = !replayed && performance.now() - requestedAt < leaseMs / 10;
     if (!fresh) {
       const { failover } = this.#context;
-      const command = ["SEM.RENEW", this.#name, this.#holder, "TOKEN", token];
+      const command = ["SEM.RENEW", this.#name, this.#holder, "TOKEN", token, "REASON"];
       const options = { withinMs: failover.retryWindowMs(), urgent: true, failFast: true };
-      const renewal = await this.#unlessStopped(failover.send<number>(command, options));
-      if (renewal.value === 0) {
+      const renewal = await this.#unlessStopped(failover.send<RenewalReply>(command, options));
+      const [renewedMs, renewedReason] = renewal.value;
+      if (renewedMs === 0) {
         if (performance.now() >= this.#deadline) throw this.#timeout();
         return undefined;
       }
       grant.sentAt = renewal.sentAt;
-      grant.leaseMs = renewal.value;
+      grant.leaseMs = renewedMs;
+      grant.reason = renewedReason;
     }
 
     // The stop may have come between the last step and now. A closed client must not start a lease.
@@ -205,6 +210,8 @@ export class Acquisition {
     const { failover } = this.#context;
     // During an outage, the retries would only delay the exit of a script that has already failed.
     const withinMs = failover.retryWindowMs(failover.outage ? 0 : Infinity);
+
+    // The token may be unknown. A late copy is harmless without it, because no request uses this holder ID again.
     try {
       await failover.send(["SEM.CANCEL", this.#name, this.#holder], { withinMs });
       await failover.send(["SEM.RELEASE", this.#name, this.#holder, "COST", 0], { withinMs });

@@ -3,11 +3,19 @@ import type { Result, SendOptions } from "./commands.js";
 import type { Context } from "./context.js";
 import { isUnreachable, PermitLostError, warn } from "./errors.js";
 import { keywordArguments } from "./options.js";
-import type { Command } from "./resp.js";
+import type { Command, Reply } from "./resp.js";
 
 const REJECTED_RENEWAL_DELAY_MS = 1000;
 /** A renewal that stays unanswered for this long, or for a quarter of the remaining lease, has stalled. */
 const MAX_STALL_MS = 1000;
+
+/** The server's reason for a lease that ends, or has ended, at the grant's MAXHOLD. */
+const MAX_HOLD = "max_hold";
+const REACHED_MAX_HOLD = "it reached the maximum hold time (MAXHOLD)";
+const NOT_HELD = "it expired or was revoked";
+
+/** The reply to SEM.RENEW with REASON. The lease is 0 if the grant has ended. */
+export type RenewalReply = [leaseMs: number, reason: string];
 
 /** What the server has granted. */
 export interface Grant {
@@ -18,6 +26,8 @@ export interface Grant {
   sentAt: number;
   /** -1 means no expiry. */
   leaseMs: number;
+  /** Why the lease is shorter than requested, or "none". */
+  reason: string;
 }
 
 /** How a permit was lost. */
@@ -45,10 +55,8 @@ export class Lease {
 
   /** When the permit ends on the client. Invariant: the server's lease ends later. */
   #deadline = 0;
-  /** The length of the current lease. */
-  #leaseMs = 0;
-  /** Whether the latest renewal has shortened the lease, which means that the grant is about to reach MAXHOLD. */
-  #capped = false;
+  /** Whether the server has said that the current lease ends at MAXHOLD, so that no renewal can extend it. */
+  #endsAtMaxHold = false;
   /** Fires at the next renewal or, while one is under way, at the deadline. */
   #timer: NodeJS.Timeout | undefined;
   /** Whether the renewal that is under way has waited for a server while this process was running. */
@@ -67,7 +75,7 @@ export class Lease {
     this.#grant = grant;
     this.#failOpen = failOpen;
     this.#unsubscribe = context.lifetime.onClose((error) => this.#lose(error.message));
-    this.#restart(grant.sentAt, grant.leaseMs);
+    this.#restart(grant.sentAt, grant.leaseMs, grant.reason);
   }
 
   /** The fencing token. */
@@ -110,22 +118,21 @@ export class Lease {
     this.#leaveGate?.();
 
     try {
-      const reply = this.#send("SEM.RELEASE", { withinMs }, keywordArguments({ COST: realCost }));
+      const reply = this.#send<number>("SEM.RELEASE", { withinMs }, keywordArguments({ COST: realCost }));
       const { value, sentAt, retried } = await lifetime.track(reply);
 
       // 0 proves nothing if an earlier attempt may have succeeded, or if the lease ended while no server answered.
       const conclusive = !retried && sentAt < this.#deadline;
-      if (conclusive && value === 0) this.#lose("it expired or was revoked");
+      if (conclusive && value === 0) this.#lose(NOT_HELD);
     } catch {
       // The work is done, and the caller could do nothing about this error.
     }
   }
 
   /** Starts a lease that was requested at `sentAt`. It is never longer than a timer can be. */
-  #restart(sentAt: number, grantedMs: number): void {
+  #restart(sentAt: number, grantedMs: number, reason: string): void {
     const leaseMs = grantedMs < 0 ? MAX_TIMER_MS : Math.min(grantedMs, MAX_TIMER_MS);
-    this.#capped = leaseMs < this.#leaseMs;
-    this.#leaseMs = leaseMs;
+    this.#endsAtMaxHold = reason === MAX_HOLD;
     // The margin is 1% for clock drift, and 50 ms for the work to react.
     this.#deadline = sentAt + leaseMs * 0.99 - 50;
     this.#renewAt(sentAt + leaseMs / 3);
@@ -153,12 +160,14 @@ export class Lease {
       this.#stalled = true;
     });
     try {
-      const { value, sentAt } = await this.#send("SEM.RENEW", { withinMs, urgent: true });
+      // It names no length, because a late copy could then shorten the lease.
+      const { value, sentAt } = await this.#send<RenewalReply>("SEM.RENEW", { withinMs, urgent: true }, ["REASON"]);
       this.#renewalError = undefined;
       if (this.remainingMs() === 0) return;
 
-      if (value === 0) this.#lose("it expired or was revoked");
-      else this.#restart(sentAt, value);
+      const [leaseMs, reason] = value;
+      if (leaseMs === 0) this.#lose(reason === MAX_HOLD ? REACHED_MAX_HOLD : `${NOT_HELD} (${reason})`);
+      else this.#restart(sentAt, leaseMs, reason);
     } catch (error) {
       this.#renewalError = error as Error;
       if (this.remainingMs() > 0) this.#renewAt(performance.now() + REJECTED_RENEWAL_DELAY_MS);
@@ -168,19 +177,24 @@ export class Lease {
     }
   }
 
-  #send(verb: string, options: SendOptions, args: Command = []): Promise<Result<number>> {
+  #send<T extends Reply>(verb: string, options: SendOptions, args: Command): Promise<Result<T>> {
     const { name, holder, token } = this.#grant;
-    return this.#context.failover.send<number>([verb, name, holder, "TOKEN", token, ...args], options);
+    return this.#context.failover.send<T>([verb, name, holder, "TOKEN", token, ...args], options);
   }
 
   /** Handles the deadline. With `failOpen`, the work goes on if the only reason is that no server could be reached. */
   #expire(): void {
+    if (this.#endsAtMaxHold) {
+      this.#lose(REACHED_MAX_HOLD);
+      return;
+    }
+
     const cause = this.#context.failover.failure ?? this.#renewalError;
     const reason = cause ? `its lease expired; last error: ${cause.message}` : "its lease expired";
 
     // Without an error, either the server is silent, or this process was paused.
     const unreachable = cause ? isUnreachable(cause) : this.#stalled;
-    const keepsRunning = this.#failOpen && unreachable && !this.#capped;
+    const keepsRunning = this.#failOpen && unreachable;
     if (keepsRunning) {
       warn(`running without a permit of "${this.#grant.name}": ${reason}`);
       this.#leaveGate = this.#context.failOpen.adopt(this.#grant.name);

@@ -115,24 +115,26 @@ class Acquisition:
 
     async def _accept(self, reply: list[Any]) -> Grant | None:
         """Return the grant with a lease whose start is known, or None if it has already expired."""
-        _, token, slot, lease_ms, replayed = reply[:5]
-        ranges = reply[5] if len(reply) > 5 else [(slot, slot)]  # only a request with SLOTS gets the ranges
+        _, token, slot, lease_ms, replayed, *optional, reason = reply
+        ranges = optional[0] if optional else [(slot, slot)]  # only a request with SLOTS gets the ranges
         slots = tuple((first, last) for first, last in ranges)
-        lease = Lease(self._request.sent_at, lease_ms)
+        lease = Lease(self._request.sent_at, lease_ms, reason)
 
         # After a long wait or a lost reply, the lease started at an unknown time. A renewal restarts it.
         waited_long = now() - self._request.sent_at > lease.length / 10
         if waited_long or replayed:
             failover = self._engine.failover
-            command = ("SEM.RENEW", self._plan.name, self._holder_id, "TOKEN", token)
+            command = ("SEM.RENEW", self._plan.name, self._holder_id, "TOKEN", token, "REASON")
             renewal = await failover.call(command, within=failover.retry_window(), urgent=True)
-            if renewal.value == 0:
+            lease_ms, reason = renewal.value
+            if lease_ms == 0:
                 return None
-            lease = Lease(renewal.sent_at, renewal.value)
+            lease = Lease(renewal.sent_at, lease_ms, reason)
 
         return Grant(token, slot, slots, lease)
 
     async def _cancel_and_release(self) -> None:
+        # The token may be unknown. A late copy is harmless without it, because no request uses this holder ID again.
         failover = self._engine.failover
         cancel = ("SEM.CANCEL", self._plan.name, self._holder_id)
         release = ("SEM.RELEASE", self._plan.name, self._holder_id, "COST", 0)  # no work ran under this grant

@@ -12,7 +12,7 @@ from ._acquisition import Acquisition, Grant, Placeholder
 from ._alarms import MAX_SLEEP
 from ._engine import Engine
 from ._errors import PermitLostError, SemserverError, may_fail_open
-from ._lease import Lease, now
+from ._lease import MAX_HOLD, Lease, now
 from ._loop import CLEANUP_TIMEOUT
 from ._options import Plan
 from ._promise import Promise
@@ -20,6 +20,9 @@ from ._resp import Command
 from ._threads import logger, warn
 
 LEAK_WARNING_DELAY = 0.5  # a generator that is collected together with its permit may still release it
+
+NOT_HELD = "it expired or was revoked"
+REACHED_MAX_HOLD = "it reached the maximum hold time (MAXHOLD)"
 
 NO_GRANT = Grant(token=0, slot=-1, slots=(), lease=Lease(0, math.inf))
 
@@ -62,7 +65,6 @@ class Holder:
         self._release_ended: Promise[None] = Promise()
 
         self._renewal_overdue = False  # a renewal has been unanswered for a while, and our process was running
-        self._at_max_hold = False  # the last renewal got a shorter lease, so no other one can extend it
         self._renewal_error: SemserverError | None = None  # since the last successful renewal
 
     @property
@@ -173,12 +175,16 @@ class Holder:
 
     def _expire(self) -> None:
         """Report that the lease has run out. It runs in whichever thread notices that first."""
+        if self.grant.lease.ends_at_max_hold:
+            self._lose(REACHED_MAX_HOLD)
+            return
+
         error = self._engine.failover.failure or self._renewal_error
         reason = f"its lease expired; last error: {error}" if error else "its lease expired"
 
         # The work may go on only if the sole cause is that no server could be reached.
         turned_away = error is not None and not may_fail_open(error)
-        unreachable = self._renewal_overdue and not turned_away and not self._at_max_hold
+        unreachable = self._renewal_overdue and not turned_away
         self._lose(reason, failed_open=self._plan.fail_open and unreachable)
 
     def _lose(self, reason: str, *, failed_open: bool = False) -> None:
@@ -232,7 +238,8 @@ class Holder:
             if lease.remaining > 0:  # otherwise our process was paused, and the reply may be waiting to be read
                 self._renewal_overdue = True
 
-        command = ("SEM.RENEW", self.name, self.id, "TOKEN", self.grant.token)
+        # It names no length, because a late copy could then shorten the lease.
+        command = ("SEM.RENEW", self.name, self.id, "TOKEN", self.grant.token, "REASON")
         timer = asyncio.get_running_loop().call_later(lease.length / 6, note_overdue)
         try:
             async with asyncio.timeout(lease.remaining):
@@ -246,12 +253,11 @@ class Holder:
         finally:
             timer.cancel()
 
-        if reply.value == 0:
-            self._lose("it expired or was revoked")
+        lease_ms, reason = reply.value
+        if lease_ms == 0:
+            self._lose(REACHED_MAX_HOLD if reason == MAX_HOLD else f"{NOT_HELD} ({reason})")
         elif not self.detect_loss():
-            renewed = Lease(reply.sent_at, reply.value)
-            self.grant = self.grant._replace(lease=renewed)
-            self._at_max_hold = renewed.length < lease.length
+            self.grant = self.grant._replace(lease=Lease(reply.sent_at, lease_ms, reason))
             self._renewal_overdue = False
             self._renewal_error = None
 
@@ -303,6 +309,6 @@ class Holder:
                 # 0 proves nothing if an earlier attempt may have succeeded, or if the lease has ended meanwhile.
                 conclusive = not reply.retried and reply.sent_at < self.grant.lease.expires_at
                 if conclusive and reply.value == 0:
-                    self._lose("it expired or was revoked")
+                    self._lose(NOT_HELD)
         finally:
             self._release_ended.set(None)

@@ -4,6 +4,8 @@ import math
 import sys
 import time
 
+MAX_HOLD = "max_hold"  # the server's reason for a lease that ends, or has ended, at the grant's MAXHOLD
+
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", 0))
 
 
@@ -22,7 +24,8 @@ def minus_margin(seconds: float) -> float:
 class Lease:
     """A lease that counts from before its request was sent, so it ends earlier here than on the server."""
 
-    def __init__(self, sent_at: float, lease_ms: float) -> None:
+    def __init__(self, sent_at: float, lease_ms: float, reason: str = "none") -> None:
+        self.ends_at_max_hold = reason == MAX_HOLD  # no renewal can extend it
         self.length = math.inf if lease_ms < 0 else lease_ms / 1000
         self.renew_at = sent_at + self.length / 3
         self.expires_at = sent_at + minus_margin(self.length)

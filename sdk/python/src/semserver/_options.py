@@ -110,7 +110,7 @@ def make_plan(name: str, options: AcquireOptions) -> Plan:
     """Check the arguments of an acquire. Raises TypeError or ValueError."""
     given = without_none(options, AcquireOptions.__annotations__)
 
-    arguments: list[str | int] = ["RETRYAFTER"]
+    arguments: list[str | int] = ["RETRYAFTER", "REASON"]
     for option, (keyword, convert) in _SERVER_OPTIONS.items():
         if option in given:
             arguments += [keyword, convert(option, given[option])]

@@ -1,5 +1,6 @@
 package io.github.semserver;
 
+import io.github.semserver.Grant.Term;
 import io.github.semserver.Resp.ErrorReply;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -84,11 +85,11 @@ final class Acquisition {
         sentAt = Millis.now();
         unrefusedAttempts++;
         if (unconfirmed != null) {
-            return List.of("SEM.RENEW", request.name(), holder, "TOKEN", unconfirmed.token());
+            return List.of("SEM.RENEW", request.name(), holder, "TOKEN", unconfirmed.token(), "REASON");
         }
 
         var command = new ArrayList<>();
-        Collections.addAll(command, "SEM.ACQUIRE", request.name(), "HOLDER", holder, "RETRYAFTER");
+        Collections.addAll(command, "SEM.ACQUIRE", request.name(), "HOLDER", holder, "RETRYAFTER", "REASON");
         command.addAll(request.arguments());
 
         // After a failover, a request whose wait has passed still tries once. It may have been granted meanwhile.
@@ -113,7 +114,7 @@ final class Acquisition {
             unrefusedAttempts--;
             fail(exceptionOf(error));
         } else if (unconfirmed != null) {
-            onRenewal(Grant.parseLease((Long) outcome));
+            onRenewal(Term.parse((List<?>) outcome));
         } else if (outcome instanceof List<?> fields) {
             onGrant(Grant.parse(fields));
         } else {
@@ -192,31 +193,32 @@ final class Acquisition {
     private void onGrant(Grant grant) {
         // A lease counts from before its request was sent. If that leaves too little of it, or if an earlier attempt
         // started it, a renewal starts it again.
-        boolean fresh = !grant.replayed() && Millis.now() - sentAt < grant.lease() / 10;
+        boolean fresh =
+                !grant.replayed() && Millis.now() - sentAt < grant.term().length() / 10;
         if (fresh) {
-            accept(grant, grant.lease());
+            accept(grant, grant.term());
         } else {
             unconfirmed = grant;
             session.waits().add(this);
         }
     }
 
-    /** Handles the renewal of the unconfirmed grant. The lease is 0 if the server no longer has that grant. */
-    private void onRenewal(long lease) {
+    /** Handles the renewal of the unconfirmed grant. The length is 0 if the server no longer has that grant. */
+    private void onRenewal(Term term) {
         Grant grant = unconfirmed;
         unconfirmed = null;
-        accept(grant, lease);
+        accept(grant, term);
     }
 
-    private void accept(Grant grant, long lease) {
-        boolean expiredOnItsWay = Millis.now() >= Lease.deadline(sentAt, lease);
+    private void accept(Grant grant, Term term) {
+        boolean expiredOnItsWay = Millis.now() >= Lease.deadline(sentAt, term.length());
         if (expiredOnItsWay) {
             tryAgain(null);
             return;
         }
 
         session.waits().remove(this);
-        result.complete(Lease.start(session, request, holder, grant, sentAt, lease));
+        result.complete(Lease.start(session, request, holder, grant, sentAt, term));
     }
 
     private void onNoPermit(Duration retryAfter) {
@@ -247,6 +249,7 @@ final class Acquisition {
             return CompletableFuture.completedFuture(null);
         }
 
+        // The token may be unknown. A late copy is harmless without it, because no request uses this holder ID again.
         List<Object> cancel = List.of("SEM.CANCEL", request.name(), holder);
         List<Object> release = List.of("SEM.RELEASE", request.name(), holder, "COST", 0); // no work ran under the grant
 

@@ -6,22 +6,44 @@ import java.util.List;
 /**
  * The server's reply to a successful acquire.
  *
- * @param lease in milliseconds
  * @param replayed whether an earlier attempt got this grant
  */
-record Grant(long token, List<SlotRange> slots, long lease, boolean replayed) {
+record Grant(long token, List<SlotRange> slots, Term term, boolean replayed) {
     /** What work that runs without a permit gets. */
-    static final Grant NONE = new Grant(0, List.of(), Millis.FOREVER, false);
+    static final Grant NONE = new Grant(0, List.of(), new Term(Millis.FOREVER, "none"), false);
 
-    /** Parses [holder, token, slot, lease, replayed], which is followed by all slots if the request had SLOTS. */
+    /**
+     * The lease that a grant or a renewal got.
+     *
+     * @param length in milliseconds, or 0 if the grant has ended
+     * @param reason why the lease is shorter than requested or has ended, or "none"
+     */
+    record Term(long length, String reason) {
+        /** The server reports a lease that never expires as -1. */
+        static Term of(long lease, String reason) {
+            return new Term(lease < 0 ? Millis.FOREVER : lease, reason);
+        }
+
+        /** Parses the reply to SEM.RENEW with REASON. */
+        static Term parse(List<?> fields) {
+            return of((Long) fields.get(0), (String) fields.get(1));
+        }
+
+        /** Returns whether the lease ends, or has ended, at the grant's MAXHOLD. No renewal can extend it. */
+        boolean endsAtMaxHold() {
+            return reason.equals("max_hold");
+        }
+    }
+
+    /** Parses [holder, token, slot, lease, replayed, slots, reason]. Only a request with SLOTS gets the slots. */
     static Grant parse(List<?> fields) {
         long token = (Long) fields.get(1);
         long slot = (Long) fields.get(2);
-        long lease = parseLease((Long) fields.get(3));
+        Term term = Term.of((Long) fields.get(3), (String) fields.get(fields.size() - 1));
         boolean replayed = (Long) fields.get(4) == 1;
 
         var slots = new ArrayList<SlotRange>();
-        if (fields.size() > 5) {
+        if (fields.size() > 6) {
             for (Object element : (List<?>) fields.get(5)) {
                 List<?> range = (List<?>) element;
                 slots.add(new SlotRange((Long) range.get(0), (Long) range.get(1)));
@@ -29,11 +51,6 @@ record Grant(long token, List<SlotRange> slots, long lease, boolean replayed) {
         } else if (slot >= 0) {
             slots.add(new SlotRange(slot, slot));
         }
-        return new Grant(token, List.copyOf(slots), lease, replayed);
-    }
-
-    /** The server reports a lease that never expires as -1. */
-    static long parseLease(long lease) {
-        return lease < 0 ? Millis.FOREVER : lease;
+        return new Grant(token, List.copyOf(slots), term, replayed);
     }
 }

@@ -1,6 +1,7 @@
 package io.github.semserver;
 
 import io.github.semserver.EventLoop.Timer;
+import io.github.semserver.Grant.Term;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -20,6 +21,7 @@ final class Lease {
     private static final long REJECTED_RENEWAL_DELAY_MS = 1000;
     private static final String EXPIRED = "its lease expired";
     private static final String NOT_HELD = "it expired or was revoked";
+    private static final String REACHED_MAX_HOLD = "it reached the maximum hold time (MAXHOLD)";
 
     private final Session session;
     private final Request request;
@@ -33,6 +35,9 @@ final class Lease {
 
     /** When the permit ends on the client. Invariant: the server's lease ends later. */
     private volatile long deadline;
+
+    /** Whether the server has said that the current lease ends at MAXHOLD. */
+    private volatile boolean endsAtMaxHold;
 
     /** Set by the first thread that sees the deadline pass before the release. A late renewal cannot undo it. */
     private volatile boolean expired;
@@ -50,12 +55,6 @@ final class Lease {
 
     /** Fires at the next renewal, and never later than the deadline. */
     private final Timer timer;
-
-    /** The length that the server granted last. */
-    private long length;
-
-    /** Whether the last renewal got less than the one before, as it does when the grant approaches MAXHOLD. */
-    private boolean shrinking;
 
     /** Whether a renewal was submitted that no server has answered. */
     private boolean renewing;
@@ -75,9 +74,9 @@ final class Lease {
     }
 
     /** Starts to renew a grant, whose current lease was requested at {@code sentAt}. */
-    static Lease start(Session session, Request request, String holder, Grant grant, long sentAt, long length) {
+    static Lease start(Session session, Request request, String holder, Grant grant, long sentAt, Term term) {
         var lease = new Lease(session, request, holder, grant);
-        lease.extend(sentAt, length);
+        lease.extend(sentAt, term);
         session.leases().add(lease);
         return lease;
     }
@@ -134,7 +133,10 @@ final class Lease {
     /** Returns a new exception each time, because try-with-resources cannot suppress an exception with itself. */
     PermitLostException lossException() {
         PermitLostException reason = loss.getNow(null);
-        return reason == null ? lost(EXPIRED, null) : new PermitLostException(reason.getMessage(), reason.getCause());
+        if (reason == null) {
+            return lost(endsAtMaxHold ? REACHED_MAX_HOLD : EXPIRED, null);
+        }
+        return new PermitLostException(reason.getMessage(), reason.getCause());
     }
 
     /** Records the real cost. Once the release has started, it only logs a warning. */
@@ -207,7 +209,7 @@ final class Lease {
             return CompletableFuture.completedFuture(null);
         }
 
-        var release = new ArrayList<>(command("SEM.RELEASE"));
+        var release = command("SEM.RELEASE");
         if (realCost != null) {
             Collections.addAll(release, "COST", realCost);
         }
@@ -226,11 +228,10 @@ final class Lease {
         }
     }
 
-    private void extend(long sentAt, long granted) {
-        shrinking = granted < length;
-        length = granted;
-        deadline = deadline(sentAt, granted);
-        timer.setAt(Math.min(sentAt + granted / 3, deadline));
+    private void extend(long sentAt, Term term) {
+        endsAtMaxHold = term.endsAtMaxHold();
+        deadline = deadline(sentAt, term.length());
+        timer.setAt(Math.min(sentAt + term.length() / 3, deadline));
     }
 
     private void onTimer() {
@@ -238,10 +239,14 @@ final class Lease {
             return;
         }
 
+        // It names no length, because a late copy could then shorten the lease.
+        var renewal = command("SEM.RENEW");
+        renewal.add("REASON");
+
         timer.setAt(deadline); // reports the loss if the renewal does not succeed
         renewing = true;
         session.commands()
-                .submit(Commands.Kind.RENEWAL, Millis.until(deadline), command("SEM.RENEW"))
+                .submit(Commands.Kind.RENEWAL, Millis.until(deadline), renewal)
                 .whenComplete(this::onRenewal);
     }
 
@@ -258,15 +263,25 @@ final class Lease {
 
         if (rejection != null) {
             timer.setAt(Math.min(Millis.now() + REJECTED_RENEWAL_DELAY_MS, deadline));
-        } else if ((Long) reply.value() == 0) {
-            lose(NOT_HELD, null);
+            return;
+        }
+
+        Term term = Term.parse((List<?>) reply.value());
+        if (term.length() > 0) {
+            extend(reply.sentAt(), term);
+        } else if (term.endsAtMaxHold()) {
+            lose(REACHED_MAX_HOLD, null);
         } else {
-            extend(reply.sentAt(), Grant.parseLease((Long) reply.value()));
+            lose(NOT_HELD + " (" + term.reason() + ")", null);
         }
     }
 
     private void expire() {
         if (loss.isDone()) {
+            return;
+        }
+        if (endsAtMaxHold) {
+            lose(REACHED_MAX_HOLD, null);
             return;
         }
 
@@ -285,7 +300,7 @@ final class Lease {
     /** Returns whether the only reason for the expiry is that no server could be reached. */
     private boolean ranOutInOutage(Failure failure) {
         boolean turnedAway = failure != null && !failure.mayFailOpen();
-        if (turnedAway || rejection != null || shrinking) {
+        if (turnedAway || rejection != null) {
             return false;
         }
         if (session.failover().isInOutage()) {
@@ -304,7 +319,7 @@ final class Lease {
     }
 
     private List<Object> command(String command) {
-        return List.of(command, name(), holder, "TOKEN", grant.token());
+        return new ArrayList<>(List.of(command, name(), holder, "TOKEN", grant.token()));
     }
 
     private PermitLostException lost(String reason, Throwable cause) {
