@@ -71,7 +71,7 @@ func formatInfo(info client.Info) string {
 		formatSetting("maxwaiters", s.MaxWaiters, 1),
 		formatRate("rate", s.Rate),
 		formatRate("budget", s.Budget),
-		fmt.Sprintf("wait_reason=%s budget_available=%d", info.WaitReason, info.BudgetAvailable),
+		fmt.Sprintf("wait_reason=%s budget_available=%d revision=%d", info.WaitReason, info.BudgetAvailable, info.Revision),
 	}, " ")
 }
 
