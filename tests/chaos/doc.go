@@ -13,7 +13,8 @@
 // choices, but not the timing of processes, so reproducing a failure may take several runs. Pass -artifacts
 // to keep the history of a failed round. Scenarios that random faults rarely produce have dedicated tests.
 //
-// Each round also checks that a RATE holds across the faults (rate_test.go).
+// Each round also checks that a RATE holds across the faults (rate_test.go). And it resizes a semaphore through the Go
+// client, and checks that the last acknowledged change is in force although copies of older ones arrive late.
 //
 // By default, rounds are short and use a fixed seed. These environment variables change that:
 //

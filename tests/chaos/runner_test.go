@@ -27,6 +27,8 @@ const (
 	searchTimeout = 2 * time.Minute
 	// maxFaultGap is the longest pause between two faults.
 	maxFaultGap = time.Second
+	// The semaphore whose capacity changes, and its capacity at the start.
+	resizedKey, resizedCapacity = "resized", 1
 	// Limits on the output of a failed round.
 	excerptLines, maxViolations = 60, 4
 )
@@ -55,6 +57,7 @@ func checkConfig() check.Config {
 	for _, sem := range semaphores() {
 		s.Capacity[sem.Key] = sem.Capacity
 	}
+	s.Capacity[resizedKey] = resizedCapacity
 	return s
 }
 
@@ -113,6 +116,7 @@ func (r *runner) create() {
 	for _, s := range semaphores() {
 		c.Want("OK", "SEM.CREATE", s.Key, s.Capacity)
 	}
+	c.Want("OK", "SEM.CREATE", resizedKey, resizedCapacity)
 	c.Want("OK", "SEM.CREATE", rateKey, 10, "RATE", 1, ratePeriod.Milliseconds())
 }
 
@@ -124,11 +128,19 @@ func (r *runner) startClients(ctx context.Context, group *sync.WaitGroup) {
 	for _, addr := range r.cluster.Addrs() {
 		group.Go(func() { r.rate.run(ctx, addr) })
 	}
+
+	r.callers++
+	resizer := &load.Resizer{ID: r.callers, Addrs: r.cluster.Addrs(), Key: resizedKey, Capacity: resizedCapacity, History: r.history}
+	group.Go(func() {
+		if err := resizer.Run(ctx); err != nil {
+			r.Error(err)
+		}
+	})
 }
 
 func (r *runner) startWatchers(ctx context.Context, group *sync.WaitGroup) {
 	for _, n := range r.cluster.Nodes {
-		w := &load.Watcher{Caller: r.newCaller(), Node: n, Semaphores: semaphores()}
+		w := &load.Watcher{Caller: r.newCaller(), Node: n, Semaphores: semaphores(), Resized: resizedKey}
 		group.Go(func() { w.Run(ctx) })
 	}
 }

@@ -68,8 +68,8 @@ func checkCounters(c *checker) []Violation {
 			continue
 		}
 		counters := o.Result.Counters
-		if counters.Capacity != c.capacity || counters.InUse > c.capacity || counters.Available != c.capacity-counters.InUse {
-			found = append(found, c.violation("capacity", fmt.Sprintf("counters do not add up to capacity %d", c.capacity), o))
+		if counters.InUse > counters.Capacity || counters.Available != counters.Capacity-counters.InUse {
+			found = append(found, c.violation("capacity", "the counters do not add up to the capacity", o))
 		}
 	}
 	for _, g := range c.grants {

@@ -10,6 +10,6 @@
 // A request with an unknown outcome may take effect as late as a fault can delay it. If no later reply
 // reveals its grant, it may still have held permits for a while (see unresolved.go).
 //
-// The checks assume two properties of the clients in package load: each attempt uses a new holder ID, and a
-// renewal never shortens a lease.
+// The checks assume three properties of the clients in package load: each attempt uses a new holder ID, a
+// renewal never shortens a lease, and nobody acquires the semaphore that is resized.
 package check

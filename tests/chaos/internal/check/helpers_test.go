@@ -88,6 +88,17 @@ func counters(inUse int64) history.Op {
 	return history.Op{Kind: history.Info, Result: history.Result{Outcome: history.Done, Counters: history.Counters{Capacity: 1, InUse: inUse, Available: 1 - inUse}}}
 }
 
+func resize(capacity int64) history.Op {
+	return history.Op{Kind: history.Resize, Capacity: capacity, Result: history.Result{Outcome: history.Done}}
+}
+
+// capacityIs returns a SEM.INFO of a semaphore without holders.
+func capacityIs(capacity int64) history.Op {
+	o := counters(0)
+	o.Result.Counters = history.Counters{Capacity: capacity, Available: capacity}
+	return o
+}
+
 // shorter doubles the requested lease, so that the granted one is too short.
 func shorter(o history.Op) history.Op { o.Lease *= 2; return o }
 

@@ -21,7 +21,7 @@ const (
 
 // Config describes the cluster that produced a history.
 type Config struct {
-	Capacity map[string]int64 // by semaphore
+	Capacity map[string]int64 // by semaphore, at its creation
 	Hold     time.Duration    // --hold
 	Grace    time.Duration    // how long waiters of a lost node keep their position
 	// Slack is how much a busy machine may delay a reply or an expiry.
@@ -46,6 +46,7 @@ func (v Violation) String() string {
 func Invariants(l history.Log, cfg Config) []Violation {
 	checks := []func(*checker) []Violation{
 		checkCapacity, checkTokenOrder, checkDurability, checkReleases, checkLeaseDurations, checkExpiry, checkQueueOrder, checkReplies, checkCounters,
+		checkSettings,
 	}
 	var found []Violation
 	for _, key := range l.Keys() {

@@ -30,6 +30,8 @@ func checkReplies(c *checker) []Violation {
 func (c *checker) replyProblem(o history.Op) string {
 	r := o.Result
 	switch {
+	case o.Kind == history.Resize:
+		return "" // the Go client has errors and timeouts of its own
 	case r.Outcome == history.Rejected && !slices.Contains(rejectedCodes(), r.Code):
 		return "unexpected rejection"
 	case r.Outcome == history.Unknown && !slices.Contains(unknownCodes(), r.Code):

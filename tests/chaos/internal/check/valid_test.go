@@ -36,6 +36,10 @@ func validHistories() map[string]history.Log {
 		"unresolved renewal": recorded([]history.Op{
 			at(0, 10, granted("a", 1, 0)), at(1900, 1910, lost(renew("a", 1, 2*second))), at(3800, 3810, check("a", 1, 1)), at(3950, 3960, granted("b", 2, 0)),
 		}),
+		"unresolved resize takes effect late": recorded([]history.Op{
+			at(0, 10, resize(5)), at(20, 30, lost(resize(6))), at(40, 50, capacityIs(5)), at(60, 70, capacityIs(6)),
+		}),
+		"reads overlap a resize": recorded([]history.Op{at(0, 50, resize(5)), at(10, 20, capacityIs(1)), at(30, 40, capacityIs(5))}),
 		"grant after expiry": recorded([]history.Op{
 			at(0, 10, granted("a", 1, 0)), at(1990, 2000, granted("b", 2, 0)), at(2010, 2020, renew("a", 1, 0)), at(2030, 2040, release("b", 2, 1)),
 		}),

@@ -18,12 +18,13 @@ const (
 	Cancel  Kind = "CANCEL"
 	Waiters Kind = "WAITERS"
 	Info    Kind = "INFO"
+	Resize  Kind = "RESIZE" // a call of the Go client, which may send the command several times
 )
 
 // Op is a request and its result.
 type Op struct {
 	Client  int // each client has at most one request in flight
-	Node    int // node that received the request
+	Node    int // node that received the request; 0 for Resize
 	Kind    Kind
 	Key     string
 	Holder  string
@@ -32,6 +33,8 @@ type Op struct {
 	Lease   time.Duration
 	Wait    time.Duration
 	Fresh   bool
+
+	Capacity int64 // for Resize; no two have the same
 
 	Call   time.Duration
 	Return time.Duration
@@ -99,6 +102,9 @@ func (o Op) command() string {
 	if o.Kind == Acquire {
 		args = append(args, fmt.Sprint("PERMITS ", o.Permits))
 	}
+	if o.Kind == Resize {
+		args = append(args, fmt.Sprint("CAPACITY ", o.Capacity))
+	}
 	if o.Lease != 0 {
 		args = append(args, fmt.Sprint("LEASE ", o.Lease.Milliseconds()))
 	}
@@ -117,6 +123,8 @@ func (r Result) format(kind Kind) string {
 		return "null"
 	case r.Outcome != Done:
 		return fmt.Sprintf("%s (%s %s)", r.Outcome, r.Code, r.Text)
+	case kind == Resize:
+		return "OK"
 	case kind == Acquire:
 		return fmt.Sprintf("%+v", r.Grant)
 	case kind == Waiters:

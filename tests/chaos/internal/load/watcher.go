@@ -15,6 +15,7 @@ type Watcher struct {
 	*Caller
 	Node       *testserver.Node
 	Semaphores []Semaphore
+	Resized    string // the key of the Resizer's semaphore
 }
 
 // Run polls until ctx is done.
@@ -32,6 +33,10 @@ func (w *Watcher) Run(ctx context.Context) {
 			w.UseNode(w.Node.Number)
 			w.Do(history.Op{Kind: history.Info, Key: s.Key})
 		}
+
+		// The next resize would hide a wrong capacity, so read this one every time.
+		w.UseNode(w.Node.Number)
+		w.Do(history.Op{Kind: history.Info, Key: w.Resized})
 		<-time.After(pollInterval)
 	}
 }
