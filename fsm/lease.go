@@ -39,10 +39,19 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 		length = leaseMicros(req.Lease)
 	}
 	end := sem.rec.leaseEnd(g.granted, s.now, length)
+
+	// If MAXLEASE was lowered, the new lease can end before the previous one. A holder that misses this reply goes on
+	// relying on that one, so it stays in force unless the holder has asked for another length. PERSIST is not kept, or
+	// MAXLEASE would never apply.
+	expiry := end
+	if req.Lease == 0 && g.end != never {
+		expiry = max(end, min(g.end, sem.rec.holdEnd(g.granted)))
+	}
+
 	s.updateGrant(sem, g, func(g *grant) {
 		markDelivered(g)
 		g.length = length
-		g.end = end
+		g.end = expiry
 	})
 	s.schedule(sem)
 	s.mutable(sem).counters.renewals++

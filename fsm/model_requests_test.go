@@ -402,13 +402,22 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 	if length == 0 {
 		length = g.length
 	}
+	promised := g.end
 	m.setLease(s, g, s.leaseOf(length, 0))
 	g.ticket, g.revokeAt = semaphore.Ticket{}, 0
 	s.counters.Renewals++
 	if g.end < 0 {
 		return number(-1)
 	}
-	return answer(max(1, (g.end-m.now)/1000), s.reason(g))
+	reply := answer(max(1, (g.end-m.now)/1000), s.reason(g))
+
+	if limit := g.granted + us(s.set.MaxHold.Value); s.set.MaxHold.Set && promised > limit {
+		promised = limit
+	}
+	if q.Lease == 0 && promised > g.end {
+		g.end = promised
+	}
+	return reply
 }
 
 func (m *model) add(key string, capacity int64, set semaphore.Settings) *modelSem {

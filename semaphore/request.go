@@ -83,7 +83,8 @@ type Release struct {
 	Cost OptionalInt
 }
 
-// Renew sets the lease of a grant, counted from now.
+// Renew sets the lease of a grant, counted from now. Without a Lease it ends the grant no earlier than before, except at
+// MAXHOLD, or if the lease was Persist. So the grant may last longer than the reply says.
 type Renew struct {
 	Key    string
 	Holder string

@@ -135,6 +135,7 @@ func oldGrantCases() []testCase {
 	return []testCase{
 		{"FreshDoesNotEvadeMaxHold", freshDoesNotEvadeMaxHold},
 		{"FreshEndsAGrantPastALowerMaxHold", freshEndsAGrantPastALowerMaxHold},
+		{"LowerMaxLeaseKeepsAPromisedLease", lowerMaxLeaseKeepsAPromisedLease},
 		{"NewQuarantineCoversOlderGrants", newQuarantineCoversOlderGrants},
 		{"RemovedQuarantineFreesOlderGrants", removedQuarantineFreesOlderGrants},
 	}
@@ -171,6 +172,22 @@ func freshEndsAGrantPastALowerMaxHold(s *sem) {
 	})
 	equal(s, "reply to FRESH", replies[1], semaphore.Reply{})
 	b.granted()
+}
+
+// The holder may never see the reply to its renewal.
+func lowerMaxLeaseKeepsAPromisedLease(s *sem) {
+	const limit = 100 * time.Millisecond
+	s.create(1)
+	g := s.grant(semaphore.Acquire{Holder: "a", Lease: long})
+	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: 1, Settings: semaphore.Settings{MaxLease: semaphore.Some(limit)}})
+
+	equal(s, "renewed lease", s.renew("a", 0), limit.Milliseconds())
+	s.sleep(2 * limit)
+	equal(s, "check", s.check(g), 1)
+
+	began := time.Now()
+	s.renew("a", limit)
+	s.awaitExpiry(g, began, limit)
 }
 
 // grantAndResize gives the holder "a" a short lease, and changes the settings before that can end.

@@ -47,10 +47,22 @@ function Holding.renew(request)
     return 'lease', 0, 'max_hold'
   end
 
+  local previous_end = grant.expires_at
+  Leases.start(grant, request.lease_ms > 0 and request.lease_ms or grant.lease_ms)
+  local remaining_ms = Call.remaining(grant.expires_at)
+  local reason = Grants.lease_reason(grant) or 'none'
+
+  -- If MAXLEASE was lowered, the new lease can end before the previous one. A holder that misses this reply goes on
+  -- relying on that one, so it stays in force unless the holder has asked for another length. PERSIST is not kept, or
+  -- MAXLEASE would never apply.
+  if request.lease_ms == 0 and previous_end > grant.expires_at and previous_end ~= Util.FOREVER then
+    Leases.set_end(grant, previous_end)
+  end
+
   grant.ticket = 0 -- a client has the grant, so it must not be revoked
-  Leases.restart(grant, request.lease_ms > 0 and request.lease_ms or grant.lease_ms)
+  Grants.write(grant)
   Sem.renewals = Sem.renewals + 1
-  return 'lease', Call.remaining(grant.expires_at), Grants.lease_reason(grant) or 'none'
+  return 'lease', remaining_ms, reason
 end
 
 -- check takes member and token. It answers 1 if that grant is valid.

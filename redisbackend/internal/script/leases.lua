@@ -21,6 +21,20 @@ function Leases.request_error(lease_ms)
   return Leases.limit_error(lease_ms, Sem.max_lease_ms, Sem.max_hold_ms)
 end
 
+-- set_end sets the expires_at and score of a grant, within MAXHOLD.
+function Leases.set_end(grant, expires_at)
+  if Sem.max_hold_ms > 0 then
+    expires_at = math.min(expires_at, grant.granted_at + Sem.max_hold_ms)
+  end
+
+  grant.expires_at = expires_at
+  if grant.origin == Record.RAW then
+    grant.score = expires_at -- no quarantine, because a raw holder has no record to keep expires_at in
+  else
+    grant.score = expires_at + Sem.quarantine_ms
+  end
+end
+
 -- start sets the lease_ms, expires_at and score of a grant, for a lease that starts now.
 function Leases.start(grant, lease_ms)
   if lease_ms == 0 then
@@ -29,22 +43,12 @@ function Leases.start(grant, lease_ms)
   if lease_ms == 0 then
     lease_ms = Call.header.default_lease_ms
   end
-
-  local expires_at = Call.now + lease_ms
-  if Sem.max_lease_ms > 0 then
-    expires_at = math.min(expires_at, Call.now + Sem.max_lease_ms)
-  end
-  if Sem.max_hold_ms > 0 then
-    expires_at = math.min(expires_at, grant.granted_at + Sem.max_hold_ms)
-  end
-
   grant.lease_ms = lease_ms
-  grant.expires_at = expires_at
-  if grant.origin == Record.RAW then
-    grant.score = expires_at -- no quarantine, because a raw holder has no record to keep expires_at in
-  else
-    grant.score = expires_at + Sem.quarantine_ms
+
+  if Sem.max_lease_ms > 0 then
+    lease_ms = math.min(lease_ms, Sem.max_lease_ms)
   end
+  Leases.set_end(grant, Call.now + lease_ms)
 end
 
 -- is_past_max_hold reports whether a grant is too old for another lease. That happens only after MAXHOLD was lowered.
