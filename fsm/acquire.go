@@ -5,6 +5,8 @@ import "github.com/semserver/semserver/semaphore"
 // errOtherGroup does not name the group, which may belong to another tenant.
 var errOtherGroup = semaphore.Errorf(semaphore.CodeConflict, "this holder is in another group; use the same GROUP or a new HOLDER")
 
+var errPastMaxHold = semaphore.Errorf(semaphore.CodeConflict, "this holder's grant is older than MAXHOLD; release it, or use a new HOLDER")
+
 // acquire grants permits, queues the request, or answers nil. A holder that repeats its request never gets a second
 // grant or a second place in the queue. templateID replaces req.Template; see template.go.
 func (s *State) acquire(req *semaphore.Acquire, templateID uint64) semaphore.Reply {
@@ -15,13 +17,7 @@ func (s *State) acquire(req *semaphore.Acquire, templateID uint64) semaphore.Rep
 	if sem == nil {
 		return s.createAndAcquire(req, templateID)
 	}
-
-	g := sem.grants.find(req.Holder)
-	if g != nil && req.NewToken && sem.rec.isPastMaxHold(g, s.now) {
-		s.expireNow(sem, g) // as in a renewal; the request then takes its place in the queue like any other
-		g = nil
-	}
-	if g != nil {
+	if g := sem.grants.find(req.Holder); g != nil {
 		return s.reacquire(sem, g, req)
 	}
 	if w := sem.waiter(req.Holder); w != nil {
@@ -214,6 +210,9 @@ func (s *State) reacquire(sem *semState, g *grant, req *semaphore.Acquire) semap
 func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semaphore.Reply {
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
+	}
+	if sem.rec.isPastMaxHold(old, s.now) {
+		return reject(errPastMaxHold) // the grant stays until its lease ends, because another process may be using it
 	}
 	growth := func() int64 { return int64(textLength(req) - len(old.text)) }
 	if err := s.checkRetryMemory(req, old.label(), growth); err != nil {

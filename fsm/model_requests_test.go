@@ -260,7 +260,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	if s == nil {
 		return m.firstUse(t, q)
 	}
-	if g := s.grant(q.Holder); g != nil && (!q.NewToken || !m.endsAtMaxHold(s, g)) {
+	if g := s.grant(q.Holder); g != nil {
 		return m.reacquire(t, s, g, q)
 	}
 	if w := s.waiter(q.Holder); w != nil {
@@ -333,6 +333,9 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 	if s.forbidden(q.Lease) {
 		return code(semaphore.CodeInvalid)
 	}
+	if m.pastMaxHold(s, g) {
+		return code(semaphore.CodeConflict)
+	}
 	if !m.admitRetry(&q, g.label, func() int { return len(q.Owner+q.Label) - len(g.owner+g.label) }) {
 		return code(semaphore.CodeOOM)
 	}
@@ -369,15 +372,8 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 	return semaphore.Reply{Value: Queued{}}
 }
 
-// endsAtMaxHold expires a grant that is older than MAXHOLD, and reports whether it did.
-func (m *model) endsAtMaxHold(s *modelSem, g *modelGrant) bool {
-	if !s.set.MaxHold.Set || m.now < g.granted+us(s.set.MaxHold.Value) {
-		return false
-	}
-	g.end = m.now
-	m.expire(s, g)
-	m.serve(s)
-	return true
+func (m *model) pastMaxHold(s *modelSem, g *modelGrant) bool {
+	return s.set.MaxHold.Set && g.granted+us(s.set.MaxHold.Value) <= m.now
 }
 
 func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
@@ -395,7 +391,10 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 		return answer(0, semaphore.LeaseNotHeld)
 	case q.Token != 0 && g.token != q.Token:
 		return answer(0, semaphore.LeaseReplaced)
-	case m.endsAtMaxHold(s, g):
+	case m.pastMaxHold(s, g):
+		g.end = m.now
+		m.expire(s, g)
+		m.serve(s)
 		return answer(0, semaphore.LeaseMaxHold)
 	}
 	length := askedLease(q.Lease)

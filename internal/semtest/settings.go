@@ -134,7 +134,7 @@ func resizeChangesSettingsForLaterGrants(s *sem) {
 func oldGrantCases() []testCase {
 	return []testCase{
 		{"FreshDoesNotEvadeMaxHold", freshDoesNotEvadeMaxHold},
-		{"FreshEndsAGrantPastALowerMaxHold", freshEndsAGrantPastALowerMaxHold},
+		{"FreshIsRejectedPastALowerMaxHold", freshIsRejectedPastALowerMaxHold},
 		{"LowerMaxLeaseKeepsAPromisedLease", lowerMaxLeaseKeepsAPromisedLease},
 		{"NewQuarantineCoversOlderGrants", newQuarantineCoversOlderGrants},
 		{"RemovedQuarantineFreesOlderGrants", removedQuarantineFreesOlderGrants},
@@ -159,19 +159,15 @@ func freshDoesNotEvadeMaxHold(s *sem) {
 	s.notBefore(began, hold)
 }
 
-func freshEndsAGrantPastALowerMaxHold(s *sem) {
+func freshIsRejectedPastALowerMaxHold(s *sem) {
+	const hold = 50 * time.Millisecond
 	s.create(1)
-	s.grant(semaphore.Acquire{Holder: "a", Lease: long})
-	b := s.wait(semaphore.Acquire{Holder: "b"})
-	s.sleep(600 * time.Millisecond)
+	g := s.grant(semaphore.Acquire{Holder: "a", Lease: long})
+	s.sleep(2 * hold)
+	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: 1, Settings: semaphore.Settings{MaxHold: semaphore.Some(hold)}})
 
-	// b's grant may reach the low MAXHOLD at any time, so one batch does everything.
-	replies := s.backend.Do([]semaphore.Request{
-		semaphore.Resize{Key: s.key, Capacity: 1, Settings: semaphore.Settings{MaxHold: semaphore.Some(500 * time.Millisecond)}},
-		s.request(semaphore.Acquire{Holder: "a", NewToken: true}),
-	})
-	equal(s, "reply to FRESH", replies[1], semaphore.Reply{})
-	b.granted()
+	s.wantRejected(semaphore.CodeConflict, s.request(semaphore.Acquire{Holder: "a", NewToken: true}))
+	equal(s, "check", s.check(g), 1)
 }
 
 // The holder may never see the reply to its renewal.

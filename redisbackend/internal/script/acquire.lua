@@ -97,6 +97,9 @@ local function acquire_again(grant, request)
     if message then
       return 'error', message
     end
+    if Leases.is_past_max_hold(grant) then
+      return 'error', Errors.PAST_MAX_HOLD -- the grant stays until its lease ends, because another process may be using it
+    end
     if grant.origin == Record.RAW and not Repair.ensure_slot_for_raw_holder() then
       return 'deferred'
     end
@@ -318,12 +321,6 @@ function Acquire.acquire(request)
   request.ticket, request.label, request.owner = Record.decode_requester(Call.requesters[request.index])
 
   local grant = Grants.find(request.member, 0)
-  if grant and request.fresh and Leases.is_past_max_hold(grant) then
-    -- As in a renewal. The request then takes its place in the queue like any other.
-    Leases.expire_now(grant)
-    Queue.serve()
-    grant = nil
-  end
   if grant then
     return acquire_again(grant, request)
   end

@@ -7,6 +7,7 @@ local Errors = {
   SUPERSEDED = 'SUPERSEDED a newer request from the same holder has replaced this one in the queue',
   HOLDER_IN_USE = 'INUSE another process uses this holder ID; use a new HOLDER, or add FRESH to take it over',
   OTHER_REVISION = 'CONFLICT the semaphore has changed since this revision; read it again with SEM.INFO',
+  PAST_MAX_HOLD = "CONFLICT this holder's grant is older than MAXHOLD; release it, or use a new HOLDER",
   PERMITS_IN_USE = 'INUSE permits of this semaphore are held; add FORCE to delete it anyway',
 
   -- The others are arguments for string.format.

@@ -43,7 +43,8 @@ function Holding.renew(request)
     return 'lease', 0, absence_reason(request)
   end
   if Leases.is_past_max_hold(grant) then
-    Leases.expire_now(grant)
+    grant.expires_at = Call.now
+    Grants.expire(grant)
     return 'lease', 0, 'max_hold'
   end
 

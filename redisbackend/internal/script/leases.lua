@@ -56,12 +56,6 @@ function Leases.is_past_max_hold(grant)
   return Sem.max_hold_ms > 0 and grant.granted_at + Sem.max_hold_ms < Call.now
 end
 
--- expire_now ends a lease early.
-function Leases.expire_now(grant)
-  grant.expires_at = Call.now
-  Grants.expire(grant)
-end
-
 -- restart gives a grant a new lease, and stores it.
 function Leases.restart(grant, lease_ms)
   Leases.start(grant, lease_ms)
