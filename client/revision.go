@@ -49,7 +49,7 @@ func revise[T any](ctx context.Context, c *Client, name string, args []any) (T, 
 
 		// With equal pauses, concurrent callers would collide again, and only one of them would succeed in each round.
 		if err := sleep(ctx, rand.N(retryDelay)); err != nil {
-			return value, err
+			return value, finalError(err, uncertain)
 		}
 	}
 }
