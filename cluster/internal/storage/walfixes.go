@@ -1,7 +1,8 @@
 package storage
 
-// This file works around three defects of raft-wal 0.4.0. Version 0.4.1 fixes them (pull requests 32 and 33), so the
-// file can go when we upgrade. Only segmentFiler.Open must stay for as long as logs written by 0.4.0 have to be read.
+// This file works around three defects of raft-wal 0.4.0. Version 0.4.1 fixes them (pull requests 32 and 33). To
+// upgrade, revert the commit that added this file. If logs of 0.4.0 must stay readable, keep segmentFiler.Open and the
+// integrity check, which accept a closed segment without an index.
 //
 //   - A failed write leaves its entries in the segment's writer, which then rejects or misplaces all later ones.
 //   - Deleting the end of the log closes a segment without its index, so its entries cannot be read after a restart.
@@ -151,6 +152,7 @@ func (f *flushTracker) hideUnflushed() error {
 	if !f.unflushed {
 		return nil
 	}
+	// The first batch of a segment starts with the file header.
 	_, err := f.WritableFile.WriteAt(make([]byte, fileHeaderLen+frameHeaderLen), f.start)
 	return err
 }

@@ -8,8 +8,8 @@
 --   \0semserver:q1800000000000001   the grant with this token, in quarantine; its holder can acquire again
 --
 -- The score of a grant includes the QUARANTINE that was set when its lease started, so that raw clients do not take its
--- permits too early. Keys.leases is a ZSET of those grants, scored by the end of their lease. Other grants need no
--- entry, because their score in Keys.holders is the end of their lease.
+-- permits too early. Keys.leases is a ZSET of the grants whose score includes a quarantine, scored by the end of their
+-- lease. Other grants need no entry, because their score in Keys.holders is the end of their lease.
 --
 -- Invariant: if Sem.has_leases is 0, Keys.leases is empty.
 -- Invariant: Sem.grant_count, granted_permits, extra_permits and quarantined_permits are sums over the records in
