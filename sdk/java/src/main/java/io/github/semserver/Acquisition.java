@@ -1,6 +1,6 @@
 package io.github.semserver;
 
-import io.github.semserver.Grant.Term;
+import io.github.semserver.Grant.GrantedLease;
 import io.github.semserver.Resp.ErrorReply;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -114,7 +114,7 @@ final class Acquisition {
             unrefusedAttempts--;
             fail(exceptionOf(error));
         } else if (unconfirmed != null) {
-            onRenewal(Term.parse((List<?>) outcome));
+            onRenewal(GrantedLease.parse((List<?>) outcome));
         } else if (outcome instanceof List<?> fields) {
             onGrant(Grant.parse(fields));
         } else {
@@ -194,9 +194,9 @@ final class Acquisition {
         // A lease counts from before its request was sent. If that leaves too little of it, or if an earlier attempt
         // started it, a renewal starts it again.
         boolean fresh =
-                !grant.replayed() && Millis.now() - sentAt < grant.term().length() / 10;
+                !grant.replayed() && Millis.now() - sentAt < grant.lease().length() / 10;
         if (fresh) {
-            accept(grant, grant.term());
+            accept(grant, grant.lease());
         } else {
             unconfirmed = grant;
             session.waits().add(this);
@@ -204,21 +204,21 @@ final class Acquisition {
     }
 
     /** Handles the renewal of the unconfirmed grant. The length is 0 if the server no longer has that grant. */
-    private void onRenewal(Term term) {
+    private void onRenewal(GrantedLease granted) {
         Grant grant = unconfirmed;
         unconfirmed = null;
-        accept(grant, term);
+        accept(grant, granted);
     }
 
-    private void accept(Grant grant, Term term) {
-        boolean expiredOnItsWay = Millis.now() >= Lease.deadline(sentAt, term.length());
+    private void accept(Grant grant, GrantedLease granted) {
+        boolean expiredOnItsWay = Millis.now() >= Lease.deadline(sentAt, granted.length());
         if (expiredOnItsWay) {
             tryAgain(null);
             return;
         }
 
         session.waits().remove(this);
-        result.complete(Lease.start(session, request, holder, grant, sentAt, term));
+        result.complete(Lease.start(session, request, holder, grant, sentAt, granted));
     }
 
     private void onNoPermit(Duration retryAfter) {

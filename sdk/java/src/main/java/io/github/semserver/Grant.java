@@ -8,9 +8,9 @@ import java.util.List;
  *
  * @param replayed whether an earlier attempt got this grant
  */
-record Grant(long token, List<SlotRange> slots, Term term, boolean replayed) {
+record Grant(long token, List<SlotRange> slots, GrantedLease lease, boolean replayed) {
     /** What work that runs without a permit gets. */
-    static final Grant NONE = new Grant(0, List.of(), new Term(Millis.FOREVER, "none"), false);
+    static final Grant NONE = new Grant(0, List.of(), new GrantedLease(Millis.FOREVER, "none"), false);
 
     /**
      * The lease that a grant or a renewal got.
@@ -18,14 +18,14 @@ record Grant(long token, List<SlotRange> slots, Term term, boolean replayed) {
      * @param length in milliseconds, or 0 if the grant has ended
      * @param reason why the lease is shorter than requested or has ended, or "none"
      */
-    record Term(long length, String reason) {
+    record GrantedLease(long length, String reason) {
         /** The server reports a lease that never expires as -1. */
-        static Term of(long lease, String reason) {
-            return new Term(lease < 0 ? Millis.FOREVER : lease, reason);
+        static GrantedLease of(long lease, String reason) {
+            return new GrantedLease(lease < 0 ? Millis.FOREVER : lease, reason);
         }
 
         /** Parses the reply to SEM.RENEW with REASON. */
-        static Term parse(List<?> fields) {
+        static GrantedLease parse(List<?> fields) {
             return of((Long) fields.get(0), (String) fields.get(1));
         }
 
@@ -39,7 +39,7 @@ record Grant(long token, List<SlotRange> slots, Term term, boolean replayed) {
     static Grant parse(List<?> fields) {
         long token = (Long) fields.get(1);
         long slot = (Long) fields.get(2);
-        Term term = Term.of((Long) fields.get(3), (String) fields.get(fields.size() - 1));
+        GrantedLease granted = GrantedLease.of((Long) fields.get(3), (String) fields.get(fields.size() - 1));
         boolean replayed = (Long) fields.get(4) == 1;
 
         var slots = new ArrayList<SlotRange>();
@@ -51,6 +51,6 @@ record Grant(long token, List<SlotRange> slots, Term term, boolean replayed) {
         } else if (slot >= 0) {
             slots.add(new SlotRange(slot, slot));
         }
-        return new Grant(token, List.copyOf(slots), term, replayed);
+        return new Grant(token, List.copyOf(slots), granted, replayed);
     }
 }

@@ -1,7 +1,7 @@
 package io.github.semserver;
 
 import io.github.semserver.EventLoop.Timer;
-import io.github.semserver.Grant.Term;
+import io.github.semserver.Grant.GrantedLease;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -74,9 +74,9 @@ final class Lease {
     }
 
     /** Starts to renew a grant, whose current lease was requested at {@code sentAt}. */
-    static Lease start(Session session, Request request, String holder, Grant grant, long sentAt, Term term) {
+    static Lease start(Session session, Request request, String holder, Grant grant, long sentAt, GrantedLease granted) {
         var lease = new Lease(session, request, holder, grant);
-        lease.extend(sentAt, term);
+        lease.extend(sentAt, granted);
         session.leases().add(lease);
         return lease;
     }
@@ -228,10 +228,10 @@ final class Lease {
         }
     }
 
-    private void extend(long sentAt, Term term) {
-        endsAtMaxHold = term.endsAtMaxHold();
-        deadline = deadline(sentAt, term.length());
-        timer.setAt(Math.min(sentAt + term.length() / 3, deadline));
+    private void extend(long sentAt, GrantedLease granted) {
+        endsAtMaxHold = granted.endsAtMaxHold();
+        deadline = deadline(sentAt, granted.length());
+        timer.setAt(Math.min(sentAt + granted.length() / 3, deadline));
     }
 
     private void onTimer() {
@@ -266,13 +266,13 @@ final class Lease {
             return;
         }
 
-        Term term = Term.parse((List<?>) reply.value());
-        if (term.length() > 0) {
-            extend(reply.sentAt(), term);
-        } else if (term.endsAtMaxHold()) {
+        GrantedLease granted = GrantedLease.parse((List<?>) reply.value());
+        if (granted.length() > 0) {
+            extend(reply.sentAt(), granted);
+        } else if (granted.endsAtMaxHold()) {
             lose(REACHED_MAX_HOLD, null);
         } else {
-            lose(NOT_HELD + " (" + term.reason() + ")", null);
+            lose(NOT_HELD + " (" + granted.reason() + ")", null);
         }
     }
 
