@@ -81,12 +81,11 @@ func (n *Node) buildRequestPath(p peers) {
 		Logger:   cfg.Logger,
 	})
 	replier := &replier{
-		process:   process,
-		batcher:   n.batcher,
-		waiters:   n.waiters,
-		followers: n.followers,
-		now:       cfg.Clock.Monotonic,
-		metrics:   cfg.Metrics,
+		process: process,
+		batcher: n.batcher,
+		waiters: n.waiters,
+		now:     cfg.Clock.Monotonic,
+		metrics: cfg.Metrics,
 	}
 	n.forwarder = forward.NewClient(forward.ClientConfig{
 		NodeID:        n.id,

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/cluster/internal/batcher"
-	"github.com/semserver/semserver/cluster/internal/forward"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -14,12 +13,11 @@ import (
 // replier delivers results to this node's calls and waiters. Results come from the applied log, from an
 // installed snapshot and, on a follower, from the leader. The first to arrive counts.
 type replier struct {
-	process   uint64
-	batcher   *batcher.Batcher
-	waiters   *waiters
-	followers *forward.Server
-	now       func() time.Duration
-	metrics   *Metrics
+	process uint64
+	batcher *batcher.Batcher
+	waiters *waiters
+	now     func() time.Duration
+	metrics *Metrics
 
 	// mu serializes the sources, so that a waiter is registered before its event is delivered.
 	mu sync.Mutex
@@ -44,8 +42,7 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	forwardedSenders := r.followers.Applied(result.Batches)
-	r.batcher.EntryApplied(term, result.Batches, forwardedSenders)
+	r.batcher.EntryApplied(term, result.Batches)
 
 	// Only an overdue deadline can delay the end of a wait. A lost process also leaves a backlog, but must not delay UNCERTAIN.
 	if state.HasOverdueDeadline() {

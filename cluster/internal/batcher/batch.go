@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/semserver/semserver/cluster/internal/forward"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -52,10 +51,10 @@ func weightOf(requests []semaphore.Request, size int) int {
 type Batch struct {
 	// These fields do not change once the batch is outstanding.
 	calls    []*Call
-	first    uint64          // sequence number of the first request
-	requests int             // in all calls
-	weight   int             // of all calls
-	callers  forward.Callers // when the batch was cut
+	first    uint64 // sequence number of the first request
+	requests int    // in all calls
+	weight   int    // of all calls
+	clients  int    // how many of the calls are not internal
 	created  time.Duration
 
 	// These fields record its attempts.
@@ -81,14 +80,21 @@ func (bt *Batch) Calls(yield func(first uint64, c *Call) bool) {
 
 func (bt *Batch) add(c *Call) {
 	bt.calls = append(bt.calls, c)
-	bt.requests += len(c.requests)
-	bt.weight += c.weight
+	bt.count(c)
 }
 
 func (bt *Batch) prepend(c *Call) {
 	bt.calls = slices.Insert(bt.calls, 0, c)
+	bt.count(c)
+}
+
+// count adds a call to the totals.
+func (bt *Batch) count(c *Call) {
 	bt.requests += len(c.requests)
 	bt.weight += c.weight
+	if !c.isInternal() {
+		bt.clients++
+	}
 }
 
 // allRequests is an iterator over the requests of all calls.
@@ -129,19 +135,4 @@ func (bt *Batch) encode(process uint64, limits semaphore.Limits, now time.Durati
 		data = append(data, c.encoded...)
 	}
 	return data
-}
-
-// countCallers counts the client connections that are blocked on the calls. A connection has at most one call at a
-// time.
-func countCallers(calls []*Call) (callers forward.Callers) {
-	for _, c := range calls {
-		if !c.HasCaller() {
-			continue
-		}
-		callers.Connections++
-		if c.blockingWait() > 0 {
-			callers.Blocking++
-		}
-	}
-	return callers
 }

@@ -115,19 +115,16 @@ func (b *Batcher) Attach(term uint64) {
 }
 
 // Take implements forward.Batches.
-func (b *Batcher) Take(term uint64) (data []byte, callers forward.Callers, delay time.Duration) {
+func (b *Batcher) Take(term uint64) (data []byte, delay time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if term != b.session.term {
-		return nil, forward.Callers{}, 0
+		return nil, 0
 	}
 
 	const urgent = false // only a leader has reasons to send without requests
 	next, _ := b.take(urgent)
-	if next.Batch == nil {
-		return nil, forward.Callers{}, next.Delay
-	}
-	return next.Data, next.Batch.callers, 0
+	return next.Data, next.Delay
 }
 
 // TakeEntry reports whether the leader should propose an entry now, and returns this node's batch for it, if any.
@@ -169,7 +166,7 @@ func (b *Batcher) take(urgent bool) (next Outgoing, due bool) {
 		}
 	}
 
-	b.delay.sent(b.pendingConnections(), now)
+	b.delay.sent(b.pendingSenders(), now)
 	if b.queue.requests == 0 {
 		return Outgoing{}, true // the leader's entry is urgent, or has only forwarded requests
 	}
@@ -199,10 +196,8 @@ func (b *Batcher) inFlight() int { return max(b.leader.entries, b.session.sent) 
 // pendingRequests returns the number of requests that wait for the next entry.
 func (b *Batcher) pendingRequests() int { return b.queue.requests + b.leader.forwarded.Requests }
 
-// pendingConnections returns the number of client connections that wait for the next entry.
-func (b *Batcher) pendingConnections() int {
-	return b.queue.connections() + b.leader.forwarded.Connections
-}
+// pendingSenders returns the number of senders that wait for the next entry; see commitDelay.
+func (b *Batcher) pendingSenders() int { return len(b.queue.clients) + b.leader.forwarded.Batches }
 
 // hasRoom reports whether what is in flight allows a new batch.
 func (b *Batcher) hasRoom() bool {
@@ -218,20 +213,19 @@ func (b *Batcher) remainingDelay(now time.Duration) time.Duration {
 	if b.inFlight() > 0 || b.pendingRequests() >= fullBatch {
 		return 0
 	}
-	return b.delay.remaining(b.pendingConnections(), now)
+	return b.delay.remaining(b.pendingSenders(), now)
 }
 
-// startDelay starts the commit delay after replies have arrived. senders is the number of connections that can now
-// send again. A full batch needs no delay, because it already spreads the cost of its entry.
+// startDelay starts the commit delay after replies have arrived. senders is the number of those that were answered.
+// A full batch needs no delay, because it already spreads the cost of its entry.
 func (b *Batcher) startDelay(replies, senders int) {
 	if senders > 0 && replies < fullBatch {
-		b.delay.answered(senders, b.pendingConnections(), b.now())
+		b.delay.answered(senders, b.pendingSenders(), b.now())
 	}
 }
 
-// EntryApplied records an applied entry. On the leader, results has the batches of all nodes, and forwardedSenders
-// is the number of the followers' connections that can now send again. Call it before Complete.
-func (b *Batcher) EntryApplied(term uint64, results []fsm.BatchResult, forwardedSenders int) {
+// EntryApplied records an applied entry. On the leader, results has the batches of all nodes. Call it before Complete.
+func (b *Batcher) EntryApplied(term uint64, results []fsm.BatchResult) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.session.appliedTerm = term
@@ -242,16 +236,15 @@ func (b *Batcher) EntryApplied(term uint64, results []fsm.BatchResult, forwarded
 	}
 	b.leader.entries--
 
-	// The leader delays whole entries, so it counts the clients of all nodes.
+	// The leader delays whole entries, so it also counts the batches of the followers.
 	replies := 0
-	senders := forwardedSenders
+	senders := 0
 	for _, result := range results {
 		replies += len(result.Replies)
 		if result.Process != b.process {
-			continue
-		}
-		if own := b.session.find(result.First); own != nil {
-			senders += own.callers.Senders(result)
+			senders++
+		} else if own := b.session.find(result.First); own != nil {
+			senders += own.clients
 		}
 	}
 	b.startDelay(replies, senders)
@@ -271,7 +264,7 @@ func (b *Batcher) Complete(result fsm.BatchResult) (*Batch, error) {
 
 	b.session.remove(done)
 	if !b.leader.active { // on the leader, EntryApplied has done this
-		b.startDelay(len(result.Replies), done.callers.Senders(result))
+		b.startDelay(len(result.Replies), done.clients)
 	}
 	return done, nil
 }

@@ -173,7 +173,7 @@ func TestSecondEntryIsSentOnlyIfItIsFull(t *testing.T) {
 	if b.takes(t, testTerm) != nil {
 		t.Error("a third entry is sent while two are in flight")
 	}
-	b.EntryApplied(testTerm, nil, 0)
+	b.EntryApplied(testTerm, nil)
 	b.Complete(repliesTo(1, 1))
 	if b.takes(t, testTerm) == nil {
 		t.Error("nothing is sent although one entry was applied")
@@ -226,7 +226,7 @@ func TestCallersGetAnAnswerInTime(t *testing.T) {
 		{"sent, with WAIT", waiting, sent, 2 * time.Second, ErrUncertain},
 		{"sent to a leader whose term is over", releases(1, 0).requests, func(b *testBatcher) {
 			sent(b)
-			b.EntryApplied(testTerm+1, nil, 0)
+			b.EntryApplied(testTerm+1, nil)
 		}, hold, ErrNotApplied},
 		{"refused", releases(1, 0).requests, func(b *testBatcher) {
 			own, _ := b.TakeEntry(testTerm, forward.Backlog{}, false)
@@ -323,63 +323,49 @@ func TestFollowerSendsAgainAfterSnapshotCompletesItsBatch(t *testing.T) {
 	b.Take(testTerm)
 	b.add(releases(1, 0))
 	b.CompleteBefore(2)
-	if data, _, _ := b.Take(testTerm); data == nil {
+	if data, _ := b.Take(testTerm); data == nil {
 		t.Error("got no batch, want the next one")
 	}
 }
 
-func TestCommitDelayCountsForwardedConnections(t *testing.T) {
+func TestCommitDelayCountsForwardedBatches(t *testing.T) {
 	b := newTestBatcher(t)
-	all := forward.Backlog{Requests: 16, Connections: 16}
+	all := forward.Backlog{Batches: 4, Requests: 16}
+	results := []fsm.BatchResult{{Process: 1}, {Process: 2}, {Process: 3}, {Process: 4}}
 	b.TakeEntry(testTerm, all, false)
-	b.EntryApplied(testTerm, nil, 16)
-	if own, ok := b.TakeEntry(testTerm, forward.Backlog{Requests: 16, Connections: 8}, false); ok || own.Delay != maxCommitDelay {
-		t.Errorf("with 8 of 16 clients: got a delay of %v, want %v", own.Delay, maxCommitDelay)
+	b.EntryApplied(testTerm, results)
+	if own, ok := b.TakeEntry(testTerm, forward.Backlog{Batches: 2, Requests: 16}, false); ok || own.Delay != maxCommitDelay {
+		t.Errorf("with 2 of 4 followers: got a delay of %v, want %v", own.Delay, maxCommitDelay)
 	}
 	if _, ok := b.TakeEntry(testTerm, all, false); !ok {
-		t.Error("with all clients: got a delay, want an entry")
+		t.Error("with all followers: got a delay, want an entry")
 	}
-	b.EntryApplied(testTerm, nil, 16)
+	b.EntryApplied(testTerm, results)
 	if _, ok := b.TakeEntry(testTerm, forward.Backlog{}, true); !ok {
 		t.Error("an urgent entry is delayed")
 	}
 }
 
-func TestCommitDelayWaitsOnlyForConnectionsThatCanSend(t *testing.T) {
-	blocking := semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: time.Minute}
-	async := blocking
-	async.Async = true
-	queued := semaphore.Reply{Value: fsm.Queued{}}
-	granted := semaphore.Reply{Value: &semaphore.Grant{}}
-
-	for _, test := range []struct {
-		name                  string
-		connections, requests int // requests per connection
-		request               semaphore.Request
-		reply                 semaphore.Reply
-		wantDelay             bool
-	}{
-		{"one connection with many requests", 1, 16, async, granted, false},
-		{"connections that were granted", 16, 1, blocking, granted, true},
-		{"connections that are blocked", 16, 1, blocking, queued, false},
-		{"connections that got WAITING", 16, 1, async, queued, true},
-	} {
+func TestCommitDelayCountsCallsAndNotRequests(t *testing.T) {
+	const requests = 16
+	for calls, wantDelay := range map[int]bool{1: false, requests: true} {
 		for _, role := range []string{"leader", "follower"} {
 			b := newTestBatcher(t)
-			for range test.connections {
-				b.add(newCall(slices.Repeat([]semaphore.Request{test.request}, test.requests), 0))
+			for range calls {
+				b.add(releases(requests/calls, 0))
 			}
-			result := fsm.BatchResult{Process: b.process, First: 1, Replies: slices.Repeat([]semaphore.Reply{test.reply}, 16)}
+			result := repliesTo(1, requests)
+			result.Process = b.process
 			if role == "leader" {
 				b.takes(t, testTerm)
-				b.EntryApplied(testTerm, []fsm.BatchResult{result}, 0)
+				b.EntryApplied(testTerm, []fsm.BatchResult{result})
 			} else {
 				b.Take(testTerm)
 			}
 			b.Complete(result)
 
-			if delayed := !b.add(releases(1, 0)); delayed != test.wantDelay {
-				t.Errorf("%s, %s: the next request is delayed: %t, want %t", role, test.name, delayed, test.wantDelay)
+			if delayed := !b.add(releases(1, 0)); delayed != wantDelay {
+				t.Errorf("%s, %d calls: the next request is delayed: %t, want %t", role, calls, delayed, wantDelay)
 			}
 		}
 	}
@@ -424,13 +410,13 @@ func TestTemplateIsSentOnceAndSurvivesAnAbandonedCall(t *testing.T) {
 	b.time = time.Hour
 	b.AbandonOverdue(time.Second)
 	b.Attach(testTerm + 1)
-	resent, _, _ := b.Take(testTerm + 1)
+	resent, _ := b.Take(testTerm + 1)
 	if _, err := b.Complete(repliesTo(1, 2)); err != nil {
 		t.Fatal(err)
 	}
 	b.add(firstUse())
 	b.time += time.Second // past the commit delay
-	next, _, _ := b.Take(testTerm + 1)
+	next, _ := b.Take(testTerm + 1)
 	if len(next) > 200 {
 		t.Errorf("the second batch has %d bytes, want at most 200", len(next))
 	}

@@ -42,9 +42,6 @@ func (q *callQueue) count(c *Call, sign int) {
 	}
 }
 
-// connections returns the number of client connections in the queue. Each has at most one call at a time.
-func (q *callQueue) connections() int { return len(q.clients) }
-
 // cut removes calls with a weight of about limit, and returns them as a batch without sequence numbers. The queue must
 // not be empty. limit must be at least fullBatch, so that any internal call fits into half of it.
 func (q *callQueue) cut(limit int, now time.Duration) *Batch {
@@ -64,7 +61,6 @@ func (q *callQueue) cut(limit int, now time.Duration) *Batch {
 	for _, c := range bt.calls {
 		q.count(c, -1)
 	}
-	bt.callers = countCallers(bt.calls)
 	return bt
 }
 

@@ -26,11 +26,11 @@ const (
 // requests, and soon one times out. A delay that times out counts as useless, and the next batch is not delayed. After
 // further useless delays, the next 2, 4, 8 and so on are not.
 //
-// The delay counts connections, not requests. The server reads nothing from a connection that has a call queued or
-// that blocks in a wait queue, so there is no point in waiting for more requests from such a connection. Threads
-// that share a connection wait for each other before their call gets here; see server/gather.go.
+// The delay counts senders, not requests. A sender is a client's call or, on the leader, a follower's batch. Each has
+// gathered its own requests before it gets here: a follower with its own commit delay, and a connection in
+// server/gather.go.
 type commitDelay struct {
-	expected int           // how many connections the next batch waits for; 0 if there is no delay
+	expected int           // how many senders the next batch waits for; 0 if there is no delay
 	until    time.Duration // when the delay ends in any case
 	skip     int           // how many of the next batches are not delayed
 	backoff  float64       // the value of skip after the next useless delay; less than 1 counts as 1
@@ -39,7 +39,7 @@ type commitDelay struct {
 	commitTime time.Duration // the moving average of the time from sent to answered
 }
 
-// answered starts a delay for the connections that can now send again, and those that already have a call queued.
+// answered starts a delay for the senders that were just answered, and those that are already queued.
 func (d *commitDelay) answered(senders, queued int, now time.Duration) {
 	sample := min(now-d.sentAt, maxCommitDelay) // so that one stall does not distort the average
 	d.commitTime += (sample - d.commitTime) / 8
@@ -65,7 +65,7 @@ func (d *commitDelay) remaining(queued int, now time.Duration) time.Duration {
 	return max(0, d.until-now)
 }
 
-// sent records that the calls of the queued connections were sent as a batch.
+// sent records that the requests of the queued senders were sent as a batch.
 func (d *commitDelay) sent(queued int, now time.Duration) {
 	d.sentAt = now
 	if d.expected == 0 {

@@ -26,7 +26,7 @@ type Batches interface {
 	Attach(term uint64)
 	// Take returns the next encoded batch for the leader of a term, or nil. A positive delay asks for
 	// another call after that time.
-	Take(term uint64) (batch []byte, callers Callers, delay time.Duration)
+	Take(term uint64) (batch []byte, delay time.Duration)
 }
 
 // Results receives the leader's replies and events. Its methods are called from one goroutine.
@@ -196,12 +196,9 @@ func (c *Client) send(s *stream, term uint64) {
 		}
 
 		// Queue all batches that are due, so that they share one write.
-		batch, callers, delay := c.cfg.Batches.Take(term)
+		batch, delay := c.cfg.Batches.Take(term)
 		if batch != nil {
-			s.queue(frameBatch, func(dst []byte) []byte {
-				dst = appendCallers(dst, callers)
-				return append(dst, batch...)
-			})
+			s.queue(frameBatch, func(dst []byte) []byte { return append(dst, batch...) })
 			continue
 		}
 		s.writeQueued()

@@ -22,12 +22,12 @@ type fakeBatches struct {
 
 func (b *fakeBatches) Attach(term uint64) { b.attached, b.fresh = append(b.attached, term), true }
 
-func (b *fakeBatches) Take(uint64) ([]byte, Callers, time.Duration) {
+func (b *fakeBatches) Take(uint64) ([]byte, time.Duration) {
 	if !b.fresh {
-		return nil, Callers{}, 0
+		return nil, 0
 	}
 	b.fresh = false
-	return batchFrame(7, 1, inspect())[frameHeader+callersSize:], Callers{}, 0
+	return batchFrame(7, 1, inspect())[frameHeader:], 0
 }
 
 type fakeResults struct{ answers, ended atomic.Int64 }

@@ -18,7 +18,7 @@ type frameKind byte
 const (
 	frameTerm    frameKind = 1 // from the leader, first: term u64
 	frameProcess frameKind = 2 // from the follower, in reply: process u64
-	frameBatch   frameKind = 3 // from the follower: connections u32 | blocking u32 | a batch, encoded as in a log entry
+	frameBatch   frameKind = 3 // from the follower: a batch, encoded as in a log entry
 	frameReplies frameKind = 4 // from the leader: first sequence number u64 | count u32 | replies
 	frameEvents  frameKind = 5 // from the leader: outcomes of waits
 	frameLeave   frameKind = 6 // from the follower: it shuts down

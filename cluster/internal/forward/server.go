@@ -64,22 +64,20 @@ type follower struct {
 	stream      *stream // nil while it is not connected
 	silentTicks int     // ticks since it last sent anything
 
-	// Invariant: both lists are empty while stream is nil.
-	batches  []batch // not proposed yet, oldest first
-	proposed []batch // not applied yet, oldest first
+	// batches are not proposed yet, oldest first. Invariant: there are none while stream is nil.
+	batches []batch
 }
 
 // batch is a follower's batch. The leader does not decode its requests.
 type batch struct {
-	header  fsm.BatchHeader
-	callers Callers
-	data    []byte // encoded as in a log entry
+	header fsm.BatchHeader
+	data   []byte // encoded as in a log entry
 }
 
 // Backlog describes what waits to be proposed.
 type Backlog struct {
-	Requests       int  // summed over all followers
-	Connections    int  // client connections that have sent those requests
+	Batches        int  // of all followers
+	Requests       int  // in those batches
 	SessionChanges bool // a process has connected or is gone
 }
 
@@ -90,7 +88,6 @@ func (f *follower) drop() {
 	}
 	f.stream = nil
 	f.batches = nil
-	f.proposed = nil
 }
 
 // NewServer returns a server that accepts no followers until Begin.
@@ -157,9 +154,9 @@ func (s *Server) Pending() Backlog {
 	defer s.mu.Unlock()
 	backlog := Backlog{SessionChanges: len(s.changes) > 0}
 	for _, f := range s.followers {
+		backlog.Batches += len(f.batches)
 		for _, b := range f.batches {
 			backlog.Requests += b.header.Requests
-			backlog.Connections += b.callers.Connections
 		}
 	}
 	return backlog
@@ -179,36 +176,9 @@ func (s *Server) Take() (changes []SessionChange, batches [][]byte) {
 		}
 		oldest := f.batches[0]
 		f.batches = slices.Delete(f.batches, 0, 1)
-		f.proposed = append(f.proposed, oldest)
 		batches = append(batches, oldest.data)
 	}
 	return changes, batches
-}
-
-// Applied forgets the batches of an applied entry, and returns how many of their connections can now send again.
-func (s *Server) Applied(results []fsm.BatchResult) (senders int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, result := range results {
-		for _, f := range s.followers {
-			if f.process == result.Process {
-				senders += f.applied(result)
-			}
-		}
-	}
-	return senders
-}
-
-// applied is Server.Applied for one batch. It also forgets the batches that were proposed before this one. They have
-// no result because the state machine has skipped them, for example as duplicates.
-func (f *follower) applied(result fsm.BatchResult) (senders int) {
-	i := slices.IndexFunc(f.proposed, func(b batch) bool { return b.header.First == result.First })
-	if i < 0 {
-		return 0
-	}
-	senders = f.proposed[i].callers.Senders(result)
-	f.proposed = slices.Delete(f.proposed, 0, i+1)
-	return senders
 }
 
 // Publish sends each follower its part of an applied entry's result. It does not wait for the network.
@@ -372,7 +342,7 @@ func (s *Server) receive(f *follower, st *stream) error {
 	for {
 		s.cfg.Wake() // the handshake or the previous frame has added something to propose
 
-		// Pass no buffer for reuse, because a batch keeps its own until it is applied.
+		// Pass no buffer for reuse, because a batch keeps its own until it is proposed.
 		kind, body, err := readFrame(st.in, nil, alive)
 		if err != nil {
 			return err
@@ -382,28 +352,18 @@ func (s *Server) receive(f *follower, st *stream) error {
 		case frameLeave:
 			s.ifConnected(f, func() { s.disconnect(f) })
 		case frameBatch:
-			b, err := decodeBatch(body)
+			header, err := fsm.CheckBatch(body)
 			if err != nil {
 				return errors.Join(errMalformed, err)
 			}
-			if b.header.Process != f.process {
+			if header.Process != f.process {
 				return errMalformed
 			}
-			s.ifConnected(f, func() { f.batches = append(f.batches, b) })
+			s.ifConnected(f, func() { f.batches = append(f.batches, batch{header: header, data: body}) })
 		default:
 			return errMalformed
 		}
 	}
-}
-
-// decodeBatch checks the body of a frameBatch.
-func decodeBatch(body []byte) (batch, error) {
-	callers, data, err := decodeCallers(body)
-	if err != nil {
-		return batch{}, err
-	}
-	header, err := fsm.CheckBatch(data)
-	return batch{header: header, callers: callers, data: data}, err
 }
 
 // ifConnected calls update under the lock, unless the follower was dropped.

@@ -90,7 +90,6 @@ func repliesFrame(b fsm.BatchResult) []byte {
 func batchFrame(process, first uint64, request []byte) []byte {
 	header := fsm.BatchHeader{Process: process, First: first, Requests: 1}
 	return appendFrame(nil, frameBatch, func(dst []byte) []byte {
-		dst = appendCallers(dst, Callers{Connections: 1, Blocking: 1})
 		return append(fsm.AppendBatch(dst, header, semaphore.DefaultLimits(), len(request)), request...)
 	})
 }
@@ -118,26 +117,6 @@ func withLeader(t *testing.T, test func(t *testing.T, s *Server)) {
 	})
 }
 
-func TestLeaderCountsTheConnectionsOfFollowers(t *testing.T) {
-	withLeader(t, func(t *testing.T, s *Server) {
-		s.follower(t, "a", 1).send(batchFrame(1, 1, inspect()))
-		s.follower(t, "b", 2).send(batchFrame(2, 1, inspect()))
-		synctest.Wait()
-		if got := s.Pending().Connections; got != 2 {
-			t.Errorf("%d connections are pending, want 2", got)
-		}
-
-		take(s)
-		senders := s.Applied([]fsm.BatchResult{
-			{Process: 1, First: 1, Replies: []semaphore.Reply{{}}},
-			{Process: 2, First: 1, Replies: []semaphore.Reply{{Value: fsm.Queued{}}}},
-		})
-		if senders != 1 {
-			t.Errorf("%d connections can send, want only the one that is not blocked", senders)
-		}
-	})
-}
-
 func TestEntryCarriesOneBatchOfEachFollower(t *testing.T) {
 	withLeader(t, func(t *testing.T, s *Server) {
 		a, b := s.follower(t, "a", 1), s.follower(t, "b", 2)
@@ -145,6 +124,9 @@ func TestEntryCarriesOneBatchOfEachFollower(t *testing.T) {
 		a.send(batchFrame(1, 2, inspect()))
 		b.send(batchFrame(2, 1, inspect()))
 		synctest.Wait()
+		if got := s.Pending().Batches; got != 3 {
+			t.Errorf("%d batches are pending, want 3", got)
+		}
 		if got := firsts(t, take(s)); len(got) != 2 || got[0] != 1 || got[1] != 1 {
 			t.Errorf("the first entry carries %v, want the first batch of each", got)
 		}
