@@ -79,6 +79,9 @@ func (i nodeInfo) running() bool { return i.answered() && i.Role != roleStarting
 // available reports whether the node can count toward a new quorum or take over leadership.
 func (i nodeInfo) available() bool { return i.running() && !i.Draining && !i.Writes.DiskFailing }
 
+// canLead reports whether leadership may be transferred to the node.
+func (i nodeInfo) canLead() bool { return i.available() && !i.Writes.CommitsStalled }
+
 // VersionRange is an inclusive range of log entry versions.
 type VersionRange struct {
 	Oldest int `json:"oldest"`

@@ -26,14 +26,19 @@ func plainAddress(address string) string {
 	return plain
 }
 
-// awaitTarget is like chooseTarget, but waits until the voter has caught up, and returns its ID. The voter must store
-// within half an election timeout what this node's log had before (Raft thesis 4.2.1).
+// awaitTarget is like chooseTarget, but waits until the voter has caught up, and returns its ID. A voter has caught up
+// if it reaches our last index within half an election timeout (Raft thesis 4.2.1).
 //
 // Each attempt to transfer leadership leaves a request for the goroutine that replicates to the target. If that goroutine
 // is busy with a target that is far behind or down, the request of a second attempt blocks, and Raft rejects all writes
 // while it does. If the leader steps down then, it blocks for good (hashicorp/raft#696). A target that has caught up
 // shows that the goroutine is at work, and has taken any earlier request.
 func (c *changer) awaitTarget(ctx context.Context, id string) (string, error) {
+	target, err := c.chooseTarget(ctx, id)
+	if err != nil {
+		return "", err
+	}
+
 	start := time.Now()
 	var goal uint64
 	var goalSince time.Time
@@ -43,7 +48,12 @@ func (c *changer) awaitTarget(ctx context.Context, id string) (string, error) {
 			goalSince = time.Now()
 		}
 
-		target, err := c.chooseTarget(ctx, id)
+		// Ask only the target. A poll of all members lasts longer than the goal does if one of them is silent.
+		chosen := target.ID
+		target, err = c.client.probe(ctx, target.Address)
+		if err != nil || target.ID != chosen || !target.canLead() {
+			target, err = c.chooseTarget(ctx, id)
+		}
 		if err != nil {
 			return "", err
 		}

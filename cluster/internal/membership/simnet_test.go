@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/semserver/semserver/cluster/internal/transport"
 )
@@ -15,6 +17,19 @@ type simNetwork struct {
 	mu        sync.Mutex
 	endpoints map[string]*endpoint // by listen address
 	silent    map[string]bool      // addresses that drop all packets
+
+	raftDelay atomic.Int64 // how many nanoseconds each request of Raft takes to arrive
+}
+
+// delayedConn is the dialing end of a Raft connection.
+type delayedConn struct {
+	net.Conn
+	delay *atomic.Int64
+}
+
+func (c delayedConn) Write(p []byte) (int, error) {
+	time.Sleep(time.Duration(c.delay.Load()))
+	return c.Conn.Write(p)
 }
 
 // blackhole makes new connections to address hang.
@@ -99,7 +114,7 @@ func (e *endpoint) Dial(ctx context.Context, address string, p transport.Purpose
 	near, far := net.Pipe()
 	e.conns, remote.conns = append(e.conns, near), append(remote.conns, far)
 	go remote.raft.Handle(far, e.manager.Introduce())
-	return near, remote.manager.Introduce(), nil
+	return delayedConn{near, &e.net.raftDelay}, remote.manager.Introduce(), nil
 }
 
 func (e *endpoint) Call(ctx context.Context, address string, req, resp any) (transport.Peer, error) {

@@ -78,7 +78,7 @@ func (c *changer) chooseTarget(ctx context.Context, id string) (nodeInfo, error)
 	}
 	for _, voter := range voters {
 		wanted := id == "" || voter.ID == id
-		if wanted && !voter.Writes.CommitsStalled {
+		if wanted && voter.canLead() {
 			return voter, nil
 		}
 	}

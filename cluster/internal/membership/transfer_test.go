@@ -188,3 +188,28 @@ func TestTransferWaitsForItsTargetToCatchUp(t *testing.T) {
 		equal(s, "leader", s.waitCluster(n...).id(), n[1].id())
 	})
 }
+
+// A silent member makes each poll last a second, and under load a follower always lacks the entries in flight.
+func TestHandOverUnderLoadWithASilentMember(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		s.stop(n[2])
+		s.net.blackhole(n[2].listen)
+		s.net.raftDelay.Store(int64(20 * time.Millisecond))
+
+		ctx, cancel := context.WithTimeout(s.Context(), 2*time.Second) // as in a shutdown
+		var writer sync.WaitGroup
+		defer writer.Wait()
+		defer cancel()
+		writer.Go(func() {
+			for ctx.Err() == nil {
+				n[0].raft.Apply(nil, 0)
+				time.Sleep(5 * time.Millisecond)
+			}
+		})
+		synctest.Wait()
+
+		s.must(n[0].HandOver(ctx, ""))
+		equal(s, "the successor's state", n[1].raft.State(), raft.Leader)
+	})
+}
