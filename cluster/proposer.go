@@ -71,9 +71,6 @@ type proposer struct {
 	lastTerm atomic.Uint64 // the last term in which this node led
 	leaving  atomic.Bool   // the node is shutting down, so its process must be disconnected
 	futures  atomic.Int64  // how many of Raft's futures are unresolved
-	// blockedTerm is the last term in which a leadership transfer made Raft reject an entry. It is 0 if an entry has been
-	// applied since.
-	blockedTerm atomic.Uint64
 
 	// Used only by run.
 	lastEntry    time.Duration // when the last entry was proposed
@@ -233,7 +230,6 @@ func neverApplied(err error) bool {
 // apply hands an entry to Raft, and calls done in a new goroutine when the future resolves. Raft may leave a
 // future unresolved when it shuts down, so Close waits for these goroutines with a timeout.
 func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
-	term := p.raft.CurrentTerm()
 	p.futures.Add(1) // first, because ApplyLog blocks while Raft's main goroutine does
 	future := p.raft.ApplyLog(entry, p.timeout)
 	go func() {
@@ -247,11 +243,6 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 			err = raft.ErrRaftShutdown
 		}
 
-		if err == nil {
-			p.blockedTerm.Store(0)
-		} else if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-			p.blockedTerm.Store(term)
-		}
 		p.metrics.lostNodes.Add(float64(result.disconnected))
 		done(result, err)
 	}()

@@ -5,7 +5,9 @@ package cluster
 import (
 	"context"
 	"errors"
+	"reflect"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -72,6 +74,19 @@ func (n *Node) reloadRaft(change func(*raft.ReloadableConfig)) error {
 	cfg := n.raft.ReloadableConfig()
 	change(&cfg)
 	return n.raft.ReloadConfig(cfg)
+}
+
+// transferInProgress reports whether Raft would reject this node's entries because of a leadership transfer. That can
+// outlast the leadership, and can last for good (hashicorp/raft#696).
+//
+// Raft's API tells only a leader. How long the rejections have lasted proves nothing either, because a transfer whose
+// target freezes ends only when the transport gives up. So this reads Raft's private flag.
+func (n *Node) transferInProgress() bool { return atomic.LoadInt32(transferFlag(n.raft)) != 0 }
+
+// transferFlag returns the address of the flag, which Raft accesses atomically. It relies on version 1.7.3.
+func transferFlag(r *raft.Raft) *int32 {
+	field := reflect.ValueOf(r).Elem().FieldByName("leaderState").FieldByName("leadershipTransferInProgress")
+	return (*int32)(field.Addr().UnsafePointer())
 }
 
 // retryDuringChange calls take until no change prevents it, or ctx ends.

@@ -47,7 +47,6 @@ type watchdog struct {
 
 // handOver is what the watchdog remembers of a handover.
 type handOver struct {
-	term uint64     // in which this node led
 	view *stateView // at that time
 
 	replaced    bool          // when last asked, the other nodes worked without this one
@@ -129,26 +128,20 @@ func (w *watchdog) hasWork() bool {
 	return queued > 0 || n.followers.Pending().Requests > 0
 }
 
-// recovered reports whether this node applies entries again, and could lead again.
+// recovered reports whether this node applies entries again, and could lead again. A node with a stuck transfer works as a
+// follower, but could not.
 func (w *watchdog) recovered() bool {
 	applies := w.view != w.handOver.view
 	writeHangs := w.node.store.Stall() > watchdogPoll
-	return applies && !writeHangs && !w.transferStuck(w.handOver.term)
+	return applies && !writeHangs && !w.node.transferInProgress()
 }
 
-// transferStuck reports whether a leadership transfer has blocked this node's entries in the given term or a later one,
-// and none has got through since. Such a node works as a follower, but stepping down does not end the transfer
-// (hashicorp/raft#696), and Raft shows only to a leader whether it has ended.
-func (w *watchdog) transferStuck(term uint64) bool {
-	return w.node.proposer.blockedTerm.Load() >= term
-}
-
-// cause returns the likely reason for a stall in the given term.
-func (w *watchdog) cause(term uint64) error {
+// cause returns the likely reason for a stall.
+func (w *watchdog) cause() error {
 	if stall := w.node.store.Stall(); stall > watchdogPoll {
 		return fmt.Errorf("a disk write has stalled for %v", stall.Round(time.Millisecond))
 	}
-	if w.transferStuck(term) {
+	if w.node.transferInProgress() {
 		return errTransferStuck
 	}
 	return errNoProgress
@@ -162,8 +155,7 @@ func (w *watchdog) cause(term uint64) error {
 // election. This node takes no part in that until its log is flushed (storage/parallellog.go).
 func (w *watchdog) tryHandOver(ctx context.Context) {
 	n := w.node
-	term := n.raft.CurrentTerm()
-	cause := w.cause(term)
+	cause := w.cause()
 
 	successor, err := n.membership.Successor(ctx, w.stalledFor)
 	stallEnded := n.stateMachine.view.Load() != w.view && n.store.Stall() < w.stalledFor
@@ -176,7 +168,7 @@ func (w *watchdog) tryHandOver(ctx context.Context) {
 	}
 
 	if err == nil {
-		w.handOver = &handOver{term: term, view: w.view}
+		w.handOver = &handOver{view: w.view}
 		n.commitsStalled.Store(true) // at once, so that nobody transfers leadership back
 		n.cfg.Metrics.stallHandOvers.Inc()
 		n.cfg.Logger.Warn("handing over leadership, because this node has stalled",
@@ -207,5 +199,5 @@ func (w *watchdog) exitIfReplaced(ctx context.Context) {
 	}
 
 	w.handOver = nil
-	n.cfg.Fatal(fmt.Errorf("%w, and another node has taken over; restart this node", w.cause(h.term)))
+	n.cfg.Fatal(fmt.Errorf("%w, and another node has taken over; restart this node", w.cause()))
 }

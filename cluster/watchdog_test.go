@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
-	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -126,9 +125,9 @@ func TestStalledLeaderHandsOverAndExits(t *testing.T) {
 
 // jamTransfer leaves a node as hashicorp/raft#696 does: Raft believes for good that a leadership transfer is in progress.
 // Package membership avoids the sequence that causes this, so the test sets Raft's flag directly.
-func jamTransfer(n *Node) {
-	flag := reflect.ValueOf(n.raft).Elem().FieldByName("leaderState").FieldByName("leadershipTransferInProgress")
-	atomic.StoreInt32((*int32)(flag.Addr().UnsafePointer()), 1)
+func jamTransfer(n *Node) (end func()) {
+	atomic.StoreInt32(transferFlag(n.raft), 1)
+	return func() { atomic.StoreInt32(transferFlag(n.raft), 0) }
 }
 
 // make chaos repeats this test, and limits the time without grants.
@@ -144,8 +143,8 @@ func TestLeaderWithStuckTransferHandsOverAndExits(t *testing.T) {
 
 	start := time.Now()
 	testutil.Until(t, "led by the stuck node", func() bool {
-		_ = c.leader.Transfer(t.Context(), stuck.id) // on a slow machine, another node can win
-		return stuck.proposer.blockedTerm.Load() != 0
+		err := c.leader.Transfer(t.Context(), stuck.id) // on a slow machine, another node can win
+		return err == nil || stuck.commitsStalled.Load()
 	})
 	acquire(t, c.followers[1], forHolder("a", 0))
 	gap := time.Since(start)
@@ -176,19 +175,28 @@ func TestStuckLeaderHandsOverButStaysIfTheQuorumNeedsIt(t *testing.T) {
 
 func TestLeaderThatRecoversStays(t *testing.T) {
 	t.Parallel()
-	var log testutil.LogBuffer
-	c := openStallCluster(t, 3, func(cfg *Config) {
-		cfg.exitAfter = time.Hour
-		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
-	})
-	resume := c.hang(c.leader)
-	doAsync(c.leader, forHolder("a", 0))
-	successor, _ := roles(t, c.followers)
+	for name, stall := range map[string]func(*stallCluster) (resume func()){
+		"disk": func(c *stallCluster) func() { return c.hang(c.leader) },
+		// If the target of a transfer freezes, Raft rejects writes until the transport gives up.
+		"slow transfer": func(c *stallCluster) func() { return jamTransfer(c.leader) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var log testutil.LogBuffer
+			c := openStallCluster(t, 3, func(cfg *Config) {
+				cfg.exitAfter = time.Hour
+				cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			})
+			resume := stall(c)
+			doAsync(c.leader, forHolder("a", 0))
+			successor, _ := roles(t, c.followers)
 
-	resume()
-	testutil.Until(t, "recovered", func() bool { return log.Count("recovered from the stall") > 0 })
-	testutil.Await(t, func() error { return successor.Transfer(t.Context(), c.leader.id) })
-	acquire(t, c.leader, forHolder("b", 0))
+			resume()
+			testutil.Until(t, "recovered", func() bool { return log.Count("recovered from the stall") > 0 })
+			testutil.Await(t, func() error { return successor.Transfer(t.Context(), c.leader.id) })
+			acquire(t, c.leader, forHolder("b", 0))
+		})
+	}
 }
 
 func TestIdleLeaderDoesNotStall(t *testing.T) {
