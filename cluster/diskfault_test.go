@@ -20,8 +20,9 @@ import (
 // faultyDisk is a log store that hangs while gate is locked and fails while it is full.
 type faultyDisk struct {
 	raft.LogStore
-	gate sync.RWMutex
-	full bool // guarded by gate
+	gate  sync.RWMutex
+	full  bool          // guarded by gate
+	delay time.Duration // of each write; guarded by gate
 }
 
 // StoreLogs implements raft.LogStore.
@@ -31,7 +32,14 @@ func (d *faultyDisk) StoreLogs(entries []*raft.Log) error {
 	if d.full {
 		return storage.ErrNoSpace
 	}
+	<-time.After(d.delay)
 	return d.LogStore.StoreLogs(entries)
+}
+
+func (d *faultyDisk) setDelay(delay time.Duration) {
+	d.gate.Lock()
+	defer d.gate.Unlock()
+	d.delay = delay
 }
 
 func (d *faultyDisk) setFull(full bool) {

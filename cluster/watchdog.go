@@ -49,6 +49,10 @@ type watchdog struct {
 type handOver struct {
 	view *stateView // at that time
 
+	// committed is the index that the other nodes must have when they are next asked. It is from the previous question,
+	// because under load the slowest follower always lacks the latest entries.
+	committed uint64
+
 	replaced    bool          // when last asked, the other nodes worked without this one
 	replacedFor time.Duration // for how long they have; 0 unless replaced is set
 }
@@ -168,7 +172,7 @@ func (w *watchdog) tryHandOver(ctx context.Context) {
 	}
 
 	if err == nil {
-		w.handOver = &handOver{view: w.view}
+		w.handOver = &handOver{view: w.view, committed: n.raft.AppliedIndex()}
 		n.commitsStalled.Store(true) // at once, so that nobody transfers leadership back
 		n.cfg.Metrics.stallHandOvers.Inc()
 		n.cfg.Logger.Warn("handing over leadership, because this node has stalled",
@@ -189,7 +193,8 @@ func (w *watchdog) tryHandOver(ctx context.Context) {
 func (w *watchdog) exitIfReplaced(ctx context.Context) {
 	n := w.node
 	h := w.handOver
-	h.replaced = n.membership.Replaced(ctx)
+	h.replaced = n.membership.Replaced(ctx, h.committed)
+	h.committed = n.raft.AppliedIndex()
 	if !h.replaced {
 		h.replacedFor = 0
 		return

@@ -160,6 +160,21 @@ func TestLeaderWithStuckTransferHandsOverAndExits(t *testing.T) {
 	})
 }
 
+// The stuck node and the new leader commit together, so the third node always lacks the latest entries.
+func TestStuckLeaderExitsUnderLoad(t *testing.T) {
+	t.Parallel()
+	c := openStallCluster(t, 3)
+	jamTransfer(c.leader)
+	doAsync(c.leader, forHolder("a", 0))
+	successor, others := roles(t, c.followers)
+	c.disks[others[0]].setDelay(100 * time.Millisecond)
+
+	testutil.Until(t, "exited", func() bool {
+		successor.Do([]semaphore.Request{forHolder("b", 0)})
+		return c.log.Count("another node has taken over") > 0
+	})
+}
+
 func TestStuckLeaderHandsOverButStaysIfTheQuorumNeedsIt(t *testing.T) {
 	t.Parallel()
 	c := openStallCluster(t, 2, func(cfg *Config) {

@@ -170,9 +170,8 @@ func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Serv
 }
 
 // Replaced polls the members, and reports whether the cluster works without this node: another one leads, and the others
-// are a healthy quorum by themselves.
-func (m *Manager) Replaced(ctx context.Context) bool {
-	committed := m.self.raft.AppliedIndex()
+// are a healthy quorum by themselves. Each of them must have the log up to the committed index that is given.
+func (m *Manager) Replaced(ctx context.Context, committed uint64) bool {
 	voters, _ := m.changer.availableVoters(ctx) // there are none after an error
 
 	healthy := slices.DeleteFunc(voters, func(node nodeInfo) bool {

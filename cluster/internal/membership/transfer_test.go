@@ -133,10 +133,23 @@ func TestNodeIsReplacedOnlyByAHealthyQuorum(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(s *sim) {
 				n := s.newClusterWithWrites(c.nodes...)
-				equal(s, "Replaced", n[len(n)-1].Replaced(s.Context()), c.want)
+				equal(s, "Replaced", n[len(n)-1].Replaced(s.Context(), 0), c.want)
 			})
 		})
 	}
+}
+
+func TestNodeIsNotReplacedWhileAnotherLacksEntries(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		settle()
+		before := n[0].raft.AppliedIndex()
+		n[1].endpoint.blockRaft()
+		s.must(n[0].raft.Barrier(0).Error())
+
+		equal(s, "Replaced as of the old index", n[2].Replaced(s.Context(), before), true)
+		equal(s, "Replaced as of the new index", n[2].Replaced(s.Context(), before+1), false)
+	})
 }
 
 func TestStalledNodeIsNoTarget(t *testing.T) {
