@@ -51,6 +51,9 @@ type stateMachine struct {
 	logBytes   atomic.Int64              // applied since the last snapshot
 	logEntries atomic.Int64              // applied since the last snapshot
 	logNanos   atomic.Int64              // how long it took to apply those entries
+
+	applyStart atomic.Int64 // the monotonic time at which the running Apply began; 0 if none runs
+	applyNanos atomic.Int64 // how long the last Apply took
 }
 
 // stateView is an immutable summary of the state after an entry.
@@ -122,6 +125,9 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 
 // Apply implements raft.FSM. It returns an entryResult.
 func (m *stateMachine) Apply(l *raft.Log) any {
+	m.applyStart.Store(int64(m.clock.Monotonic()))
+	defer m.applyEnded()
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -164,6 +170,21 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	}
 	m.wake()
 	return response
+}
+
+// applyEnded records the duration of an Apply.
+func (m *stateMachine) applyEnded() {
+	m.applyNanos.Store(int64(m.clock.Monotonic()) - m.applyStart.Load())
+	m.applyStart.Store(0)
+}
+
+// latency returns how long the running Apply or the last one has taken, whichever is longer. It does not block.
+func (m *stateMachine) latency() time.Duration {
+	var running time.Duration
+	if start := m.applyStart.Load(); start != 0 { // first, so that an Apply that ends in between is not missed
+		running = m.clock.Monotonic() - time.Duration(start)
+	}
+	return max(running, time.Duration(m.applyNanos.Load()))
 }
 
 // checkTokenLead warns when the tokens get far ahead of this node's clock. Earlier backups do not know of that lead, so

@@ -62,6 +62,7 @@ func (n *Node) writeStatus() membership.WriteStatus {
 	return membership.WriteStatus{
 		DiskFailing:    n.store.Health() != nil,
 		DiskLatency:    n.store.Latency(),
+		ApplyLatency:   n.stateMachine.latency(),
 		CommitsStalled: n.commitsStalled.Load(),
 	}
 }

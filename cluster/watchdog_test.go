@@ -264,6 +264,28 @@ func TestStalledLeaderStaysIfTheOthersLackAQuorum(t *testing.T) {
 	c.wantNoExit()
 }
 
+// If all nodes are overloaded, the next leader would be just as slow.
+func TestSlowLeaderHasNoSuccessorThatIsSlowToo(t *testing.T) {
+	t.Parallel()
+	const stall = time.Second
+	c := openStallCluster(t, 3, func(cfg *Config) { cfg.handOverAfter = time.Hour })
+	before := c.leader.raft.LastIndex()
+	for n := range c.disks {
+		testutil.Until(t, "up to date", func() bool { return n.raft.AppliedIndex() >= before })
+		n.stateMachine.mu.Lock()
+		defer n.stateMachine.mu.Unlock()
+	}
+
+	doAsync(c.leader, forHolder("a", 0))
+	for n := range c.disks {
+		testutil.Until(t, "applying", func() bool { return n.raft.AppliedIndex() > before })
+	}
+	testutil.Until(t, "without a successor", func() bool {
+		_, err := c.leader.membership.Successor(t.Context(), stall)
+		return err != nil
+	})
+}
+
 func TestStalledFollowerForwardsButNeverLeads(t *testing.T) {
 	t.Parallel()
 	c := openStallCluster(t, 3)

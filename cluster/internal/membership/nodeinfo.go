@@ -27,6 +27,9 @@ type Checksum struct {
 type WriteStatus struct {
 	DiskFailing bool          `json:"disk_failing,omitempty"` // see storage.Store.Health
 	DiskLatency time.Duration `json:"disk_latency,omitempty"` // see storage.Store.Latency
+	// ApplyLatency is like DiskLatency, for applying an entry. nodeInfo.Applied does not show a slow state machine,
+	// because Raft counts an entry as soon as it has queued it.
+	ApplyLatency time.Duration `json:"apply_latency,omitempty"`
 	// CommitsStalled is set if the node leads but commits nothing, or has handed over for that reason and has not recovered.
 	CommitsStalled bool `json:"commits_stalled,omitempty"`
 }

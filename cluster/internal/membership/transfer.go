@@ -150,9 +150,12 @@ func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Serv
 			able = append(able, voter)
 		}
 	}
-	best := slices.IndexFunc(able, func(node nodeInfo) bool { return !node.Writes.CommitsStalled })
+
+	// All nodes also apply the same entries. So if they are all overloaded, none of them passes this test.
+	leadsBetter := func(node nodeInfo) bool { return node.canLead() && node.Writes.ApplyLatency < stall/4 }
+	best := slices.IndexFunc(able, leadsBetter)
 	if best < 0 {
-		return raft.Server{}, errors.New("no follower is up to date, has a fast disk and is able to lead")
+		return raft.Server{}, errors.New("no follower is up to date, fast enough and able to lead")
 	}
 	successor := able[best]
 

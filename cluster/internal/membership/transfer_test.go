@@ -57,6 +57,7 @@ func TestSuccessorNeedsAQuorumThatCanCommit(t *testing.T) {
 	const stall = time.Second
 	hangs := WriteStatus{DiskLatency: stall}
 	slow := WriteStatus{DiskLatency: stall / 3}
+	overloaded := WriteStatus{ApplyLatency: stall / 3}
 	failing := WriteStatus{DiskFailing: true}
 	stalled := WriteStatus{CommitsStalled: true}
 
@@ -74,6 +75,8 @@ func TestSuccessorNeedsAQuorumThatCanCommit(t *testing.T) {
 		"shared storage is slow":          {[]WriteStatus{slow, slow, slow}, false},
 		"the followers are the cause":     {[]WriteStatus{{}, failing, hangs}, false},
 		"a stalled follower only votes":   {[]WriteStatus{hangs, stalled, {}}, true},
+		"all nodes are overloaded":        {[]WriteStatus{overloaded, overloaded, overloaded}, false},
+		"an overloaded node only votes":   {[]WriteStatus{hangs, overloaded, {}}, true},
 		"all followers have stalled":      {[]WriteStatus{{}, stalled, stalled}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
