@@ -101,7 +101,7 @@ func (w *watchdog) measure() {
 	w.view = view
 
 	// A leader with a write that hangs is not ready, and cannot vote, even if no commit waits for that write.
-	writeHangs := leads && n.store.Stall() > w.stalledFor+watchdogPoll
+	writeHangs := leads && w.writeHasHungFor(w.stalledFor+watchdogPoll)
 	if commitsNothing || writeHangs {
 		w.stalledFor += watchdogPoll
 	} else {
@@ -120,6 +120,10 @@ func (w *watchdog) measure() {
 	n.commitsStalled.Store((commitsNothing && w.stalledFor >= maxCommitStall) || w.handOver != nil)
 }
 
+// writeHasHungFor reports whether one and the same disk write has been in progress for that long. A series of slow
+// writes does not count.
+func (w *watchdog) writeHasHungFor(d time.Duration) bool { return w.node.store.Stall() > d }
+
 // hasWork reports whether a leader has anything to commit. An idle one does not stall.
 func (w *watchdog) hasWork() bool {
 	n := w.node
@@ -137,8 +141,7 @@ func (w *watchdog) hasWork() bool {
 // follower, but could not.
 func (w *watchdog) recovered() bool {
 	applies := w.view != w.handOver.view
-	writeHangs := w.node.store.Stall() > watchdogPoll
-	return applies && !writeHangs && !w.node.transferInProgress()
+	return applies && !w.writeHasHungFor(watchdogPoll) && !w.node.transferInProgress()
 }
 
 // cause returns the likely reason for a stall.
@@ -163,10 +166,13 @@ func (w *watchdog) tryHandOver(ctx context.Context) {
 	cause := w.cause()
 
 	successor, err := n.membership.Successor(ctx, w.stalledFor)
-	stallEnded := n.stateMachine.view.Load() != w.view && n.store.Stall() < w.stalledFor
-	if stallEnded {
-		return // the question takes a second if a member is down
+
+	// Successor takes a second if a member is silent, and the stall may have ended in that time.
+	applies := n.stateMachine.view.Load() != w.view
+	if applies && !w.writeHasHungFor(w.stalledFor) {
+		return
 	}
+
 	if err == nil {
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.id)}
 		err = n.transport.TimeoutNow(successor.ID, successor.Address, &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
