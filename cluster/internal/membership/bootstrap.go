@@ -33,6 +33,8 @@ type bootstrapper struct {
 	// Used only by step.
 	gossip      []string         // addresses that other empty nodes reported in the previous round
 	reservation reservationWatch // decides when to give up a reservation
+	listened    time.Duration    // for how long no cluster has called; see checkNoClusterCalls
+	lastListen  time.Time        // when listened was last raised
 
 	memberCall atomic.Pointer[memberCall] // the latest one, or nil; written by recordConnection
 

@@ -318,6 +318,18 @@ func TestLoneFounderWaitsWhileAClusterCallsIt(t *testing.T) {
 	})
 }
 
+func TestPausedFounderHasNotListened(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNode()
+		s.start(n)
+		b := &bootstrapper{self: n.self} // the test runs its rounds
+		equal(s, "first round", b.checkNoClusterCalls(), errListening)
+
+		time.Sleep(2 * listenTime)
+		equal(s, "round after the pause", b.checkNoClusterCalls(), errListening)
+	})
+}
+
 func TestLowBootstrapExpectIsAnError(t *testing.T) {
 	const tooLow = `level=ERROR msg="--bootstrap-expect is too low`
 	simulate(t, func(s *sim) {

@@ -57,10 +57,16 @@ func (b *bootstrapper) checkNoClusterCalls() error {
 	if member, calls := b.callingMember(); calls {
 		err := fmt.Errorf("a member of an existing cluster calls this node from %s: add that address to --join, or stop that member", member)
 		b.self.logIfError(slog.LevelWarn, "not forming a cluster", err)
+		b.listened = 0
 		return err
 	}
 
-	if time.Since(b.self.created) < listenTime {
+	// A process that is paused hears no calls, so a round counts at most as long as its usual pause.
+	if !b.lastListen.IsZero() {
+		b.listened += min(time.Since(b.lastListen), b.self.interval()/2)
+	}
+	b.lastListen = time.Now()
+	if b.listened < listenTime {
 		b.self.logLimited(slog.LevelInfo, "listening for an existing cluster before forming one", "duration", listenTime)
 		return errListening
 	}
