@@ -18,6 +18,8 @@ const (
 
 // deadline decides when to stop a job. The package documentation shows the timeline.
 type deadline struct {
+	fullGrace time.Duration // the grace period for the lease that the job started with
+
 	grace time.Duration // from the stop signal to SIGKILL
 	lead  time.Duration // from SIGKILL to the end of the permit
 	end   time.Time     // the end of the permit, unless it is renewed
@@ -28,7 +30,8 @@ func newDeadline(lease, grace time.Duration) deadline {
 	if grace == 0 {
 		grace = min(lease/6, 10*time.Second)
 	}
-	return deadline{grace: min(grace, MaxGrace(lease)), lead: killLead(lease)}
+	grace = min(grace, MaxGrace(lease))
+	return deadline{fullGrace: grace, grace: grace, lead: killLead(lease)}
 }
 
 // killLead is the time reserved for the kernel to kill the job.
@@ -44,15 +47,15 @@ func MaxGrace(lease time.Duration) time.Duration {
 	return max(0, min(lease/2, spare)).Truncate(time.Millisecond)
 }
 
-// fit shortens grace and lead if the server now grants a shorter lease, for example after MAXLEASE was lowered. Otherwise
-// the job could be signaled before the next renewal is even due.
+// fit adapts grace and lead to the lease that the server now grants. After MAXLEASE was lowered, the job could otherwise
+// be signaled before the next renewal is even due.
 func (d *deadline) fit(lease time.Duration, reason client.LeaseReason) {
 	// No renewal extends a lease that ends at MAXHOLD, so the job can use all of it for its grace period.
 	if reason == client.LeaseMaxHold {
 		return
 	}
-	d.grace = min(d.grace, MaxGrace(lease))
-	d.lead = min(d.lead, killLead(lease))
+	d.grace = min(d.fullGrace, MaxGrace(lease))
+	d.lead = killLead(lease)
 }
 
 // update records the permit's remaining time, or the error with which it was lost. It returns the

@@ -61,6 +61,18 @@ func TestDeadlineFollowsAShorterLease(t *testing.T) {
 	}
 }
 
+func TestGraceReturnsWithTheLease(t *testing.T) {
+	d := newDeadline(30*time.Second, 14*time.Second)
+	want := d
+
+	d.fit(time.Second, client.LeaseMaxLease)
+	d.fit(30*time.Second, client.LeaseNone)
+
+	if d != want {
+		t.Errorf("got %+v, want %+v", d, want)
+	}
+}
+
 func TestGraceLeavesTimeToRenew(t *testing.T) {
 	for _, lease := range []time.Duration{client.MinLease, 500 * time.Millisecond, 30 * time.Second, time.Hour} {
 		d := newDeadline(lease, 24*time.Hour)

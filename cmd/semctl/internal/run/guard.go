@@ -36,15 +36,17 @@ func (g *guard) remaining() time.Duration {
 // next phase.
 func (g *guard) update() (untilNextPhase time.Duration) {
 	now := time.Now()
+	leaseBefore := g.permit.Lease()
 
 	// Read Err after Remaining. In the other order, a permit that is revoked between the two calls would yield no
 	// error and no remaining time, and the job would be killed without its grace period.
 	remaining := g.remaining()
 	lost := g.permit.Err()
 
-	// A renewal can arrive between these calls too. The lease must not be older than the remaining time, nor the reason
-	// older than the lease. Otherwise the job could be signaled too early, or lose its grace period before MAXHOLD.
-	lease := g.permit.Lease()
+	// A renewal can arrive between these calls too, so the remaining time may belong to either lease. The grace period
+	// must fit the shorter one, or the job would be signaled too early. The reason is read last, so that a lease which
+	// MAXHOLD has cut never shortens the grace period.
+	lease := min(leaseBefore, g.permit.Lease())
 	reason := g.permit.LeaseReason()
 	g.deadline.fit(lease, reason)
 
