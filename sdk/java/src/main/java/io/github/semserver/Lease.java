@@ -74,7 +74,8 @@ final class Lease {
     }
 
     /** Starts to renew a grant, whose current lease was requested at {@code sentAt}. */
-    static Lease start(Session session, Request request, String holder, Grant grant, long sentAt, GrantedLease granted) {
+    static Lease start(
+            Session session, Request request, String holder, Grant grant, long sentAt, GrantedLease granted) {
         var lease = new Lease(session, request, holder, grant);
         lease.extend(sentAt, granted);
         session.leases().add(lease);
