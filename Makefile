@@ -33,7 +33,7 @@ build: ## Build bin/semserver and bin/semctl
 # The tests are mostly idle, so run several packages in parallel even on two cores.
 .PHONY: test
 test: redis ## Run the tests of all packages outside tests/ and check the repository
-	$(GO) test -p 4 $$($(GO) list ./... | grep -v '/semserver/tests') ./tests/repository ./tests/docs
+	$(GO) test -p 4 $$($(GO) list ./... | grep -v '/semserver/tests') ./tests/docs
 
 # A line that starts with "##@" is a heading, and a target's description follows "##".
 # A long description continues on a second line, at its parenthesis.

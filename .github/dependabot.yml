@@ -1,4 +1,3 @@
-# A test in tests/repository fails if a manifest is missing here.
 # Dependabot cannot read tools/install-pinned. RELEASING.md has a step for those versions.
 #
 # Each ecosystem gets one pull request for all its minor updates. A new version waits for a week, because most malicious

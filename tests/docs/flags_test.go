@@ -1,4 +1,4 @@
-package repository
+package docs
 
 import (
 	"regexp"
@@ -9,8 +9,8 @@ import (
 
 // These pages are generated from the programs, and the tests of the programs keep them current.
 const (
-	semctlReference    = root + "/docs/reference/semctl-reference.md"
-	semserverReference = root + "/docs/reference/configuration.md"
+	semctlReference    = root + "docs/reference/semctl-reference.md"
+	semserverReference = root + "docs/reference/configuration.md"
 )
 
 var (
@@ -39,7 +39,7 @@ func TestMarkdownNamesOnlyExistingFlags(t *testing.T) {
 		if document == semctlReference {
 			continue // its help texts have sentences that start with semctl
 		}
-		text := strings.ReplaceAll(read(t, document), "\\\n", "")
+		text := strings.ReplaceAll(readFile(t, document), "\\\n", "")
 		for _, code := range codePattern.FindAllString(text, -1) {
 			if strings.HasPrefix(code, "`--") {
 				wantFlags(t, document, code, anyFlag)
@@ -76,8 +76,8 @@ func flagsByCommand(t *testing.T) map[string][]string {
 		return all
 	}
 
-	flags := map[string][]string{"semserver": defined(read(t, semserverReference))}
-	for _, section := range strings.Split(read(t, semctlReference), "\n## ")[1:] {
+	flags := map[string][]string{"semserver": defined(readFile(t, semserverReference))}
+	for _, section := range strings.Split(readFile(t, semctlReference), "\n## ")[1:] {
 		command, help, _ := strings.Cut(section, "\n")
 		flags[command] = append(defined(help), flags["semctl"]...) // the global flags are in the first section
 	}
