@@ -118,13 +118,12 @@ linters:
       # Long tables and scenarios are fine in tests.
       - { linters: [nestif], path: '_test\.go$' }
       # In tests, an ignored error fails a later assertion, and errors are compared exactly.
-      - { linters: [errcheck, errorlint], path: '_test\.go$|^(internal/semtest|tests)/' }
+      - { linters: [errcheck, errorlint], path: '_test\.go$|^(internal/testing|tests)/' }
       # Examples omit error handling that would distract from their point.
       - { linters: [errcheck], path: '^examples/' }
       # Test fixtures, and variables set by the linker.
-      - { linters: [gochecknoglobals], path: '_test\.go$|^(internal/semtest|tests)/' }
+      - { linters: [gochecknoglobals], path: '_test\.go$|^(internal/testing|tests)/' }
       - { linters: [gochecknoglobals], path: '^internal/version/version\.go$', text: "release" }
-      - { linters: [gochecknoglobals], path: '^internal/testutil/redisd/address\.go$', text: "portsUsed" }
 
 formatters:
   enable: [gofmt]

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/backupfile"
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/proxy"
+	"github.com/semserver/semserver/internal/testing/proxy"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // sampleBackup returns a backup of three chunks.

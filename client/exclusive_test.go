@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestExclusiveLeavesOtherGrantAlone(t *testing.T) {

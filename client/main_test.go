@@ -12,8 +12,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/proxy"
+	"github.com/semserver/semserver/internal/testing/proxy"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semservertest"
 )
 

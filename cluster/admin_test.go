@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/cluster/internal/storage"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/internal/backupfile"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 

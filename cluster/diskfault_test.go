@@ -13,7 +13,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 

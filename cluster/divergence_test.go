@@ -14,7 +14,7 @@ import (
 	"github.com/semserver/semserver/cluster/internal/membership"
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // alteredLog makes a node compute another state when it replays its log: it renames a holder.

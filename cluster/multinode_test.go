@@ -9,8 +9,8 @@ import (
 
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/internal/semtest"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/semtest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/internal/semtest"
+	"github.com/semserver/semserver/internal/testing/semtest"
 	"github.com/semserver/semserver/semaphore"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestRepeatedRaftErrorsGoToDebugLog(t *testing.T) {

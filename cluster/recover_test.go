@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semserver/semserver/cluster/internal/storage"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 

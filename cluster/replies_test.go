@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/internal/semtest"
+	"github.com/semserver/semserver/internal/testing/semtest"
 	"github.com/semserver/semserver/semaphore"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/semtest"
+	"github.com/semserver/semserver/internal/testing/semtest"
 	"github.com/semserver/semserver/semaphore"
 )
 

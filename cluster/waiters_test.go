@@ -13,7 +13,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/internal/batcher"
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/internal/semtest"
+	"github.com/semserver/semserver/internal/testing/semtest"
 	"github.com/semserver/semserver/semaphore"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/transcript"
+	"github.com/semserver/semserver/internal/testing/transcript"
 	"github.com/semserver/semserver/semaphore"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"

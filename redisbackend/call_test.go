@@ -15,9 +15,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/internal/semtest"
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/semtest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/semaphore"
 )

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/semserver/semserver/internal/semtest"
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/semtest"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )

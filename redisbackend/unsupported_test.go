@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/semaphore"
 )
 

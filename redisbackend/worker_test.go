@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/semtest"
+	"github.com/semserver/semserver/internal/testing/semtest"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"

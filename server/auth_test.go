@@ -9,7 +9,7 @@ import (
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/loglimit"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // withPassword requires the password "sesame".

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/backupfile"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // fakeBackups is its own backup, which consists of one text several times.

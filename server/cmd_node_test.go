@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestNodeErrorsReachTheClient(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // testTimeout is how long a test waits for something that must happen.

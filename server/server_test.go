@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // failingListener fails like the listener of a process that is out of file descriptors.

@@ -3,8 +3,8 @@ package server
 import (
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
-	"github.com/semserver/semserver/internal/transcript"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/transcript"
 )
 
 func TestTranscripts(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func usersFrom(t testing.TB, path string) func(*Config) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestWaiterIsGranted(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestHandlerHoldsThePermitToTheLastByte(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semservertest"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // wantResponse sends a request and checks everything that the server writes before it closes the connection.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // reloadWith replaces a file, reloads the configuration, and checks what that has logged.

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestWarnings(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 
 	"github.com/semserver/semserver/internal/membackend"
 	"github.com/semserver/semserver/internal/monitor"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
 )

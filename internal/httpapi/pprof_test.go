@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 const gzipMagic = "\r\n\r\n\x1f\x8b"

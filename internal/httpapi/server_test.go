@@ -19,7 +19,7 @@ import (
 
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/monitor"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/internal/tlslimit"
 )
 

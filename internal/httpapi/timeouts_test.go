@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // pipeListener accepts in-memory connections. They have no buffer, so a write blocks until the client reads.

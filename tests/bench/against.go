@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // against compares semserver with another build of it, to find a regression. Without -against, it compares semserver

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
 // pipeline sends n commands in batches and passes each reply to check.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
 const (

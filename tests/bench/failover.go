@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // failover measures the time from a leader crash to the next grant on another node.

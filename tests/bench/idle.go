@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 const (

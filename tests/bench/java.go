@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/process"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/process"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/tests/bench/report"
-	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // measurement is a benchmark. It starts its servers on b.t, and passes its results to b.record.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
 // populationConns is the number of connections among which the members of a population are divided. With several

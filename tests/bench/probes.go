@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
 // probes are clients that acquire and release, one request at a time, and time every request.

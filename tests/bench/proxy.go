@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil/process"
+	"github.com/semserver/semserver/internal/testing/process"
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/tests/bench/report"
-	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (

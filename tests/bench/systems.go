@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // The names of the systems. The templates of the page select figures by them.

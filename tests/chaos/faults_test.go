@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/netfault"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/netfault"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // fault injects a failure, waits, and undoes it. The runner heals the network afterwards. A fault returns its

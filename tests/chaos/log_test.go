@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/netfault"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/netfault"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // A partitioned leader appends entries that never commit, and truncates them when it rejoins. The truncation

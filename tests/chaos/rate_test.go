@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
 // Each round also has a semaphore with one grant per ratePeriod. The period is longer than an election or a restart, so

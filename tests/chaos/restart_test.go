@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestStateSurvivesFullClusterCrash(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/tests/chaos/internal/check"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 	"github.com/semserver/semserver/tests/chaos/internal/load"
-	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (

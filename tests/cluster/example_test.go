@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 func TestGrantSurvivesLeaderCrash(t *testing.T) {

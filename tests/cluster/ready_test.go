@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // The member lists must be complete as soon as the last node is ready, without polling.

@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestRecoverSingleAfterQuorumLoss(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"io"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 func TestLeaderShutdownKeepsQueuePositions(t *testing.T) {

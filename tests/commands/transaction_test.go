@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // transaction runs commands between MULTI and EXEC, and returns their replies.

@@ -3,8 +3,8 @@ package commands
 import (
 	"testing"
 
-	"github.com/semserver/semserver/internal/transcript"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/transcript"
 )
 
 func TestTranscripts(t *testing.T) {

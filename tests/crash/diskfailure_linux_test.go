@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // The failed flush ends the leadership, and the next election cannot write its term.

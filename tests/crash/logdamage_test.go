@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // logDamages are ways to damage a segment, given the offset of a page in the middle of its entries.

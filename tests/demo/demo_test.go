@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/terminal"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/terminal"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // newDemo returns the command of the demo. When the test ends, the demo must have left no file and no process behind.

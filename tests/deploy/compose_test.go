@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/docpage"
+	"github.com/semserver/semserver/internal/testing/docpage"
 )
 
 // composeProject has the fields that the test reads from the output of `docker compose config`.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // minReady stands for the chart's minReadySeconds. It is shorter, which makes a rolling update faster and harsher.

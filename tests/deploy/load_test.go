@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // serveVirtualAddress returns an IP address whose port 7360 passes each connection to a random endpoint, as a Service

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // The examples in the runbooks that the operator replaces.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/docpage"
+	"github.com/semserver/semserver/internal/testing/docpage"
 )
 
 const root = "../../" // of the repository

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/docpage"
+	"github.com/semserver/semserver/internal/testing/docpage"
 )
 
 // blockTimeout allows for a block that compiles both programs on a busy machine.

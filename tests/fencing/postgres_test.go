@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/semserver/semserver/internal/testutil/process"
+	"github.com/semserver/semserver/internal/testing/process"
 )
 
 // Error codes of PostgreSQL.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/semserver/semserver/internal/testutil/process"
+	"github.com/semserver/semserver/internal/testing/process"
 )
 
 // run is the workload for one capacity and one variant of the SQL. It has its own semaphore, tables and holders.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/testing/docpage"
 	"github.com/semserver/semserver/semservertest"
-	"github.com/semserver/semserver/tests/internal/docpage"
 )
 
 // TestQuickStart runs the program and the commands at the top of docs/reference/client.md.

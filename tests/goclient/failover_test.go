@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestHolderAndWaiterSurvive(t *testing.T) {

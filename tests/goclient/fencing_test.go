@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // TestPausedWriterIsRejected runs examples/fencing, which is a module of its own. It is not parallel, because compiling

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func wantErr(t *testing.T, got, want error) {

@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/redisd"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // oneGrantADay is a configuration under which the second grant of a semaphore shows that its rate is missing.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/wire"
-	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // record maps the names of a reply's fields to their values as text. Like RESP, it has 1 and 0 for true and false.

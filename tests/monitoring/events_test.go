@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // causeEvents uses a new semaphore, and returns parts of the lines that must be logged.

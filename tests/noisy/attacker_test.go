@@ -14,10 +14,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/redisd"
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // attack is the behavior of a greedy client.

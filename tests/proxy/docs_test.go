@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // TestSidecarArguments starts the proxy of each Kubernetes manifest with other addresses, and sends it a request.

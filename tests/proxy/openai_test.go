@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil"
-	balancer "github.com/semserver/semserver/internal/testutil/proxy"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	balancer "github.com/semserver/semserver/internal/testing/proxy"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // model is a stub of an OpenAI-compatible server that counts its concurrent requests. A request stops counting when its caller

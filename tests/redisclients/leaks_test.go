@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/semservertest"
 )
 

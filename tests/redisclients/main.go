@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // folder is this directory, relative to the repository root.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
 )
 
 // lostWrites is what a server logs when it detects a loss.

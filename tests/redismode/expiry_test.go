@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
 )
 
 // A resource that stores the highest token for each slot can reject a holder whose lease has expired.

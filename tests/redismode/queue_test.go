@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // awaitQueue waits until the queue of k in Redis consists of these holders, in this order.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
 )
 
 func TestCreateAdoptsExistingKeys(t *testing.T) {

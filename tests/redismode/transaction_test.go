@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
 )
 
 func TestTransactionRunsInOrder(t *testing.T) {

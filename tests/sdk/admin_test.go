@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // wantFields checks the fields that want names, as in "capacity=1 in_use=0".

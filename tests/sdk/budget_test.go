@@ -5,7 +5,7 @@ package sdk
 import (
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // createWithBudget creates the semaphore "s". Its budget is so large that no request waits for it.

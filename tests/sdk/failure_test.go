@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/proxy"
+	"github.com/semserver/semserver/internal/testing/proxy"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // surviveRestart checks that a holder and a waiter carry on after their servers were down.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
 // These tests fail if a library keeps requests in a queue of its own, where the server cannot see them.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // driver is a running driver process. It is safe for concurrent use.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
 // The operator prepares and observes the servers. It sends raw commands, because the Go client is under test.

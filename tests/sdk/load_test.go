@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // resource is what the permits guard. It counts its users without asking the server.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // nestedExample says how to run a code block of docs/guides/several-limits.md. The program around it is in

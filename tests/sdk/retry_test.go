@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // acquireWindow is how many acquires a library may have unanswered.

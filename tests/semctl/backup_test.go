@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // run runs a command line with one argument, $0, and checks its exit status and its output.

@@ -3,7 +3,7 @@ package semctl
 import (
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
 )
 
 func TestBenchAgainstRedis(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 // startCluster starts three nodes on which "jobs" has one permit. It also returns the last node and

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/proxy"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/proxy"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestMain(m *testing.M) {

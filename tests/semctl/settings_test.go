@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/semfile"
-	"github.com/semserver/semserver/internal/testutil/proxy"
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/proxy"
+	"github.com/semserver/semserver/internal/testing/redisd"
 )
 
 func startRedisMode(t *testing.T) *server {

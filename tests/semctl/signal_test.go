@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestSignalsReachEveryProcessOfTheJob(t *testing.T) {

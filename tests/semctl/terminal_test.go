@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/terminal"
+	"github.com/semserver/semserver/internal/testing/terminal"
 )
 
 // shell opens an interactive bash whose prompt shows the last exit status.

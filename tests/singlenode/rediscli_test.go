@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/terminal"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/terminal"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // interactive is redis-cli in a terminal.

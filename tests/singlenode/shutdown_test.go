@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/testserver"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 func TestGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {

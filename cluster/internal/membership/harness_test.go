@@ -18,7 +18,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/cluster/internal/transport"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // authority signs certificates of nodes.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // The certificates of this authority are fine at start; each test then spoils one side.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestEachCallGetsItsOwnReply(t *testing.T) {

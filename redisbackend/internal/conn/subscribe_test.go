@@ -5,8 +5,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 type inbox struct{ payloads sync.Map }

@@ -21,7 +21,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/client/semhttp"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semservertest"
 )
 

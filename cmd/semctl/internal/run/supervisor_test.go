@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // This job has no watchdog, which would hide a supervisor that fails to kill it.

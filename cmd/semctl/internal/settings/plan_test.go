@@ -12,7 +12,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/semfile"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/semservertest"
 )

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/check"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 )

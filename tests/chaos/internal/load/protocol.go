@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 )
 

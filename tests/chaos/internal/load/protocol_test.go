@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 )
 

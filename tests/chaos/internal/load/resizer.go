@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testutil/proxy"
+	"github.com/semserver/semserver/internal/testing/proxy"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
-	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const pollInterval = 60 * time.Millisecond

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/netfault"
+	"github.com/semserver/semserver/internal/testing/netfault"
 )
 
 const (

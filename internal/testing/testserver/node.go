@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/process"
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/diskfault"
+	"github.com/semserver/semserver/internal/testing/diskfault"
+	"github.com/semserver/semserver/internal/testing/process"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // state is what the test has last done to a node.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/diskfault"
-	"github.com/semserver/semserver/tests/internal/netfault"
+	"github.com/semserver/semserver/internal/testing/diskfault"
+	"github.com/semserver/semserver/internal/testing/netfault"
 )
 
 // Start starts a single node with an empty data directory.

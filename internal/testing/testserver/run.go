@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Run lets a program that is not a test use this package and the helpers in internal/testutil. It calls f like a test
+// Run lets a program that is not a test use this package and the helpers in internal/testing/testutil. It calls f like a test
 // function, and then the cleanup functions. It returns f's error and the failures that were reported to t, followed by
 // the log if there are any.
 //

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // infoTimeout is short, so that a frozen node does not stall a caller that polls all nodes.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // timeout limits startup and graceful shutdown.

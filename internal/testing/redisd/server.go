@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil/process"
-	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/internal/testing/process"
+	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
 const (

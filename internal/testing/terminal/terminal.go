@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // Terminal is a tmux session. Call its methods only from the test's goroutine.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // Run plays every file that matches glob in RESP2 and RESP3, as subtests. For each, it calls start for the

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/semserver/semserver/internal/resp"
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 var tokenPattern = regexp.MustCompile(`"(\\.|[^"\\])*"|[\[\]{}]|[^\s\[\]{}]+`)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // Client is a connection that fails the test on any I/O error. It is not safe for concurrent use.
