@@ -114,15 +114,15 @@ linters:
       # Package cluster owns the Raft log.
       - { linters: [forbidigo], path: '^cluster/', text: "may propose Raft entries" }
       # Commands write to standard output. So do the programs in these modules, and the fencing test, which prints a table.
-      - { linters: [forbidigo], path: '^(cmd|tests/bench/etcd|tests/fencing|tests/redisclients/go)/', text: "log, or return the error" }
+      - { linters: [forbidigo], path: '^(cmd|bench/etcd|tests/fencing|tests/redisclients/go)/', text: "log, or return the error" }
       # Long tables and scenarios are fine in tests.
       - { linters: [nestif], path: '_test\.go$' }
       # In tests, an ignored error fails a later assertion, and errors are compared exactly.
-      - { linters: [errcheck, errorlint], path: '_test\.go$|^(internal/testing|tests)/' }
+      - { linters: [errcheck, errorlint], path: '_test\.go$|^(internal/testing|tests|bench)/' }
       # Examples omit error handling that would distract from their point.
       - { linters: [errcheck], path: '^examples/' }
       # Test fixtures, and variables set by the linker.
-      - { linters: [gochecknoglobals], path: '_test\.go$|^(internal/testing|tests)/' }
+      - { linters: [gochecknoglobals], path: '_test\.go$|^(internal/testing|tests|bench)/' }
       - { linters: [gochecknoglobals], path: '^internal/version/version\.go$', text: "release" }
 
 formatters:

@@ -195,7 +195,8 @@ fuzz: ## Run every fuzz target (FUZZTIME=30s each)
 bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine (about 17 minutes; ARGS='-h' lists options)
 	@tools/install javac mvn
 	@tools/install-pinned redis8 java21 || echo "Using the Redis and the Java on the PATH instead."
-	$(GO) run ./tests/bench $(ARGS)
+	$(GO) -C bench build -o ../.cache/bench/bench .
+	.cache/bench/bench $(ARGS)
 
 .PHONY: nightly
 nightly: ## Run the long fault, fuzz and release suites (about an hour)

@@ -8,9 +8,9 @@ updates:
   - package-ecosystem: gomod
     directories:
       - /
+      - /bench
+      - /bench/etcd
       - /examples/fencing
-      - /tests/bench/chart
-      - /tests/bench/etcd
       - /tests/docs/testdata/go
       - /tests/fencing
       - /tests/redisclients/go
@@ -57,7 +57,7 @@ updates:
   - package-ecosystem: maven
     directories:
       - /sdk/java
-      - /tests/bench/java
+      - /bench/java
       - /tests/docs/testdata/java
       - /tests/redisclients/jvm
     schedule: {interval: monthly}

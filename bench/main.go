@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/bench/report"
 	"github.com/semserver/semserver/internal/testing/testserver"
-	"github.com/semserver/semserver/tests/bench/report"
 )
 
 // measurement is a benchmark. It starts its servers on b.t, and passes its results to b.record.
@@ -232,7 +232,7 @@ func run(ctx context.Context, args []string) error {
 		}
 	}
 
-	err = out.writePage(ctx)
+	err = out.writePage()
 	if err == nil {
 		b.progress("the results are in %s and %s", out.resultsPath, filepath.Join(out.pageDir, pageName))
 	}

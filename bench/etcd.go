@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	etcdModule = "tests/bench/etcd"
+	etcdModule = "bench/etcd"
 	etcdServer = cacheDir + "/etcd"
 	etcdLocks  = cacheDir + "/etcd-locks"
 )

@@ -15,10 +15,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/semserver/semserver/bench/report"
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testing/process"
 	"github.com/semserver/semserver/internal/testing/testserver"
-	"github.com/semserver/semserver/tests/bench/report"
 )
 
 const (

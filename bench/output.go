@@ -1,20 +1,17 @@
 package main
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 
-	"github.com/semserver/semserver/tests/bench/report"
+	"github.com/semserver/semserver/bench/chart"
+	"github.com/semserver/semserver/bench/report"
 )
 
 // These paths are relative to the root of the repository, where the program runs.
 const (
-	publishedResults = "tests/bench/results.json"
+	publishedResults = "bench/results.json"
 	publishedPageDir = "docs/concepts"
 	publishedReadme  = "README.md"
 
@@ -33,7 +30,7 @@ type output struct {
 }
 
 func (s settings) openOutput() (*output, error) {
-	if _, err := os.Stat("tests/bench"); err != nil {
+	if _, err := os.Stat("bench"); err != nil {
 		return nil, fmt.Errorf("run this program in the root of the repository: %w", err)
 	}
 
@@ -55,12 +52,12 @@ func (s settings) openOutput() (*output, error) {
 }
 
 // writePage generates the page, its charts and the README's rows.
-func (out *output) writePage(ctx context.Context) error {
+func (out *output) writePage() error {
 	page, charts, err := out.results.Page()
 	if err != nil {
 		return fmt.Errorf("generate the page: %w", err)
 	}
-	if err := drawCharts(ctx, charts, out.pageDir); err != nil {
+	if err := chart.Draw(charts, out.pageDir); err != nil {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(out.pageDir, pageName), []byte(page), 0o644); err != nil {
@@ -79,25 +76,4 @@ func (out *output) writePage(ctx context.Context) error {
 		return fmt.Errorf("generate the README's rows: %w", err)
 	}
 	return os.WriteFile(out.readme, []byte(readme), 0o644)
-}
-
-func drawCharts(ctx context.Context, charts []report.Chart, dir string) error {
-	if len(charts) == 0 {
-		return nil
-	}
-	input, err := json.Marshal(charts)
-	if err != nil {
-		return fmt.Errorf("encode the charts: %w", err)
-	}
-	dir, err = filepath.Abs(dir)
-	if err != nil {
-		return err
-	}
-
-	cmd := exec.CommandContext(ctx, "go", "-C", "tests/bench/chart", "run", ".", dir)
-	cmd.Stdin = bytes.NewReader(input)
-	if output, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("draw the charts: %w\n%s", err, output)
-	}
-	return nil
 }

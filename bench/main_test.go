@@ -24,7 +24,7 @@ func TestParseBenchResult(t *testing.T) {
 
 // The page calls both "Redis recipe". We cannot import semctl's, because its package is internal.
 func TestRecipeIsThatOfSemctl(t *testing.T) {
-	const path = "../../cmd/semctl/internal/bench/target.go"
+	const path = "../cmd/semctl/internal/bench/target.go"
 	source, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

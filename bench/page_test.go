@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/tests/bench/report"
+	"github.com/semserver/semserver/bench/report"
 )
 
 // The test of the documentation skips these commands, because they take minutes.
 func TestDocumentedArgumentsAreValid(t *testing.T) {
-	pages, err := filepath.Glob("../../docs/*/*.md")
+	pages, err := filepath.Glob("../docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestDocumentedArgumentsAreValid(t *testing.T) {
 
 func TestPublishedPagesMatchTheResults(t *testing.T) {
 	const fix = "run: make bench ARGS='-publish -only none'"
-	t.Chdir("../..")
+	t.Chdir("..")
 	read := func(path ...string) string {
 		text, err := os.ReadFile(filepath.Join(path...))
 		if err != nil {

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/bench/report"
 	"github.com/semserver/semserver/internal/resp"
-	"github.com/semserver/semserver/tests/bench/report"
 )
 
 const (

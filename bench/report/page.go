@@ -25,7 +25,7 @@ const (
 	readmeEnd   = "<!-- End of the generated part. -->\n"
 )
 
-// Chart is an input of the program in tests/bench/chart.
+// Chart is the input of package chart.
 type Chart struct {
 	File   string // the name of the SVG file, which is beside the page
 	Kind   string // "bars" or "lines"

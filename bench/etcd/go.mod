@@ -1,4 +1,4 @@
-module github.com/semserver/semserver/tests/bench/etcd
+module github.com/semserver/semserver/bench/etcd
 
 go 1.26.0
 

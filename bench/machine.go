@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/semserver/semserver/tests/bench/report"
+	"github.com/semserver/semserver/bench/report"
 )
 
 // describeRun returns the fields that all measurements of this run share.

@@ -1,12 +1,9 @@
-// Command chart draws the charts of the performance page. It reads a JSON list of report.Chart from its standard
-// input, and writes SVG files into the directory that its argument names. It is a separate module so that semserver
-// does not depend on a plotting library.
-package main
+// Package chart draws the charts of the performance page as SVG files.
+package chart
 
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"image/color"
 	"math"
@@ -23,18 +20,9 @@ import (
 	"gonum.org/v1/plot/vg"
 	"gonum.org/v1/plot/vg/draw"
 	"gonum.org/v1/plot/vg/vgsvg"
+
+	"github.com/semserver/semserver/bench/report"
 )
-
-// chart and point mirror the types of package report.
-type chart struct {
-	File, Kind, Title, XLabel, YLabel, Digest string
-	Points                                    []point
-}
-
-type point struct {
-	Series, Label string
-	X, Y          float64
-}
 
 // Sizes are in points.
 const (
@@ -59,23 +47,8 @@ var (
 	shapes = []draw.GlyphDrawer{draw.CircleGlyph{}, draw.BoxGlyph{}, draw.PyramidGlyph{}}
 )
 
-func main() {
-	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: chart DIRECTORY < charts.json")
-		os.Exit(2)
-	}
-	if err := run(os.Args[1]); err != nil {
-		fmt.Fprintln(os.Stderr, "chart:", err)
-		os.Exit(1)
-	}
-}
-
-func run(dir string) error {
-	var charts []chart
-	if err := json.NewDecoder(os.Stdin).Decode(&charts); err != nil {
-		return fmt.Errorf("read the charts: %w", err)
-	}
-
+// Draw writes one file for each chart into dir.
+func Draw(charts []report.Chart, dir string) error {
 	plot.DefaultFont = font.Font{Typeface: "Liberation", Variant: "Sans"}
 	plotter.DefaultFont = plot.DefaultFont
 	for _, c := range charts {
@@ -103,7 +76,7 @@ func newCanvas(height vg.Length) (*vgsvg.Canvas, draw.Canvas) {
 	return canvas, draw.Crop(area, margin, -margin, margin, -margin)
 }
 
-func newPlot(c chart) *plot.Plot {
+func newPlot(c report.Chart) *plot.Plot {
 	p := plot.New()
 	p.Title.Text = c.Title
 	p.Title.Padding = margin
@@ -115,11 +88,11 @@ func newPlot(c chart) *plot.Plot {
 }
 
 // bars draws horizontal bars, the longest first. Those of semserver are blue.
-func bars(c chart) (*vgsvg.Canvas, error) {
+func bars(c report.Chart) (*vgsvg.Canvas, error) {
 	const rowHeight = 20
 
 	// The first row of a plot is at the bottom.
-	slices.SortStableFunc(c.Points, func(a, b point) int { return cmp.Compare(a.Y, b.Y) })
+	slices.SortStableFunc(c.Points, func(a, b report.Point) int { return cmp.Compare(a.Y, b.Y) })
 
 	p := newPlot(c)
 	var names []string
@@ -158,7 +131,7 @@ func bars(c chart) (*vgsvg.Canvas, error) {
 }
 
 // lines draws one line per series on logarithmic axes, with the legend on the right.
-func lines(c chart) (*vgsvg.Canvas, error) {
+func lines(c report.Chart) (*vgsvg.Canvas, error) {
 	var names []string
 	var xTicks plot.ConstantTicks
 	series := map[string]plotter.XYs{}

@@ -1,4 +1,4 @@
-module github.com/semserver/semserver/tests/bench/chart
+module github.com/semserver/semserver/bench
 
 go 1.26.0
 
@@ -15,5 +15,12 @@ require (
 	github.com/ajstarks/svgo v0.0.0-20211024235047-1546f124cd8b // indirect
 	github.com/golang/freetype v0.0.0-20170609003504-e2365dfdc4a0 // indirect
 	golang.org/x/image v0.30.0 // indirect
-	golang.org/x/text v0.28.0 // indirect
+	golang.org/x/text v0.42.0 // indirect
 )
+
+require (
+	github.com/semserver/semserver v0.0.0
+	golang.org/x/sys v0.50.0
+)
+
+replace github.com/semserver/semserver => ..

@@ -30,7 +30,7 @@ func (b *bench) buildJava(ctx context.Context) error {
 		if err := os.RemoveAll(javaDir + "/jars"); err != nil {
 			return err
 		}
-		if _, err := runProgram(ctx, "mvn", "--batch-mode", "--quiet", "--file", "tests/bench/java", "compile"); err != nil {
+		if _, err := runProgram(ctx, "mvn", "--batch-mode", "--quiet", "--file", "bench/java", "compile"); err != nil {
 			return err
 		}
 		b.javaIsBuilt = true

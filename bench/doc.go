@@ -1,4 +1,5 @@
-// Command bench measures semserver and its rivals, and generates the performance page from the results.
+// Command bench measures semserver and its rivals, and generates the performance page from the results. It is a
+// module of its own, so that semserver does not depend on what only the benchmark needs. Run it with `make bench`.
 //
 // It starts all servers on loopback, with data in temporary directories. So the clients and the nodes of a cluster
 // share one machine's processors and disk. Absolute numbers on a shared machine vary by a third between runs. The
@@ -6,7 +7,7 @@
 //
 // After each measurement, the program prints its figures and its targets, and saves the figures. A missed target does
 // not affect the exit status. The results and the page go to .cache/bench. With -publish, they replace
-// tests/bench/results.json, docs/concepts/performance.md and the README's rows.
+// bench/results.json, docs/concepts/performance.md and the README's rows.
 //
 // # Add a measurement
 //

@@ -11,7 +11,7 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <root>${project.basedir}/../../..</root>
+    <root>${project.basedir}/../..</root>
   </properties>
 
   <dependencies>

@@ -5,7 +5,7 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/semserver/semserver/tests/bench/report"
+	"github.com/semserver/semserver/bench/report"
 )
 
 // record adds the result of one round to a figure of the current measurement. See [report.Figure] for the arguments.
