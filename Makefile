@@ -155,7 +155,7 @@ clients-setup: # Install and build the dependencies of the client tests
 .PHONY: fencing
 fencing: ## Count the updates that paused holders lose in PostgreSQL, without and with fencing (FOR=30s, Linux)
 	@tools/install postgres
-	$(GO) -C tests/fencing test -timeout 0 -for $(or $(FOR),30s) $(ARGS)
+	$(GO) -C tests/faults/fencing test -timeout 0 -for $(or $(FOR),30s) $(ARGS)
 
 .PHONY: models
 models: ## Check the models of the parallel log write and of leases with spin (SIZE=long)
@@ -164,14 +164,14 @@ models: ## Check the models of the parallel log write and of leases with spin (S
 
 .PHONY: track-record
 track-record: redis ## Bring back each serious bug of the past, and check that its test finds it (BUGS=revoked-reissue)
-	GO='$(GO)' tests/trackrecord/run $(BUGS)
+	GO='$(GO)' tests/faults/trackrecord/run $(BUGS)
 
 .PHONY: chaos
 chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
 	$(GO) test -count=1 ./cluster -run GuaranteesHoldUnderFaults -fault-seeds=100 -timeout 60m
 	$(GO) test -count=20 -v ./cluster -run LeaderWithStuckTransfer -max-grant-gap=5s
 	SEMSERVER_CHAOS_TIME=$(or $(FOR),10m) SEMSERVER_CHAOS_NODES=$(or $(NODES),3) SEMSERVER_CHAOS_SEED=$(SEED) \
-	  $(GO) test -count=1 -timeout 0 -v -run 'TestSoak|TestLeaderDiskHangs' ./tests/chaos
+	  $(GO) test -count=1 -timeout 0 -v -run 'TestSoak|TestLeaderDiskHangs' ./tests/faults
 
 .PHONY: faults
 faults: ## Repeatedly kill a node under load (ROUNDS=200)
@@ -180,7 +180,7 @@ faults: ## Repeatedly kill a node under load (ROUNDS=200)
 .PHONY: noisy
 noisy: redis ## Run greedy clients beside one that renews a lease (FOR=10s NODES=1 IDLE=yes ARGS='-run /listings')
 	SEMSERVER_NOISY_TIME=$(FOR) SEMSERVER_NOISY_NODES=$(NODES) SEMSERVER_NOISY_IDLE=$(or $(IDLE),yes) \
-	  $(GO) test -tags noisy -count=1 -timeout 60m -v ./tests/noisy $(ARGS)
+	  $(GO) test -tags noisy -count=1 -timeout 60m -v ./tests/faults/noisy $(ARGS)
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target (FUZZTIME=30s each)

@@ -12,7 +12,7 @@ updates:
       - /bench/etcd
       - /examples/fencing
       - /tests/docs/testdata/go
-      - /tests/fencing
+      - /tests/faults/fencing
       - /tests/redisclients/go
       - /tools
     schedule: {interval: weekly}

@@ -20,7 +20,7 @@ import (
 var routine = testserver.Config{Routine: true, Flags: []string{"--snapshot-bytes", "4096"}}
 
 // startLoad acquires and releases through each node until the test ends. The returned function waits for more grants.
-// The clients ignore errors, because tests/chaos checks what they see.
+// The clients ignore errors, because tests/faults checks what they see.
 func startLoad(t *testing.T, nodes testserver.Nodes) (awaitGrants func()) {
 	var grants atomic.Int64
 	cycle := func(c *resptest.Conn, holder string) error {

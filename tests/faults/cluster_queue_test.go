@@ -1,0 +1,116 @@
+package faults
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
+)
+
+// fillQueue creates a full semaphore and enqueues one waiter through each given node, in order. It returns
+// the holder and the waiters.
+func fillQueue(t *testing.T, nodes ...*testserver.Node) (*resptest.Client, []*resptest.Client) {
+	t.Helper()
+	c := nodes[0].Dial()
+	c.Want("OK", "SEM.CREATE", "lock", 1)
+	c.Acquire("lock", "HOLDER", "x", "LEASE", 60_000)
+	var waiters []*resptest.Client
+	var names []string
+	for i, node := range nodes {
+		w := node.Dial()
+		names = append(names, fmt.Sprint("w", i))
+		w.MustSend("SEM.ACQUIRE", "lock", "HOLDER", names[i], "LEASE", 60_000, "WAIT", 120_000)
+		c.AwaitQueue("lock", names...)
+		waiters = append(waiters, w)
+	}
+	return c, waiters
+}
+
+// expectGrantOrder passes the permit down the queue and checks the order of the grants.
+func expectGrantOrder(t *testing.T, c *resptest.Client, waiters []*resptest.Client, names ...string) {
+	t.Helper()
+	holder, token := "x", int64(0)
+	for i, w := range waiters {
+		c.Want(1, "SEM.RELEASE", "lock", holder)
+		g := w.Granted()
+		if g.Holder != names[i] || g.Token <= token {
+			t.Errorf("grant %d: got %+v, want %s with a token above %d", i, g, names[i], token)
+		}
+		holder, token = g.Holder, g.Token
+	}
+	c.Want(1, "SEM.RELEASE", "lock", holder)
+	if got := resptest.Numbers(c.MustDo("SEM.INFO", "lock")); got["available"] != 1 || got["waiters"] != 0 {
+		t.Errorf("final state: got %v, want a free permit and no waiters", got)
+	}
+}
+
+func TestQueueSurvivesLeaderCrash(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, 3)
+	old := cluster.Leader()
+	rest := cluster.Without(old)
+	c, waiters := fillQueue(t, rest[0], rest[1], rest[0], rest[1])
+
+	old.Kill()
+
+	expectGrantOrder(t, c, waiters, "w0", "w1", "w2", "w3")
+}
+
+// The waiter retries on another node with the same holder ID.
+func TestWaiterKeepsPositionAfterNodeCrash(t *testing.T) {
+	for name, pick := range map[string]func(cluster *testserver.Cluster, leader *testserver.Node) *testserver.Node{
+		"the leader": func(_ *testserver.Cluster, leader *testserver.Node) *testserver.Node { return leader },
+		"a follower": func(cluster *testserver.Cluster, leader *testserver.Node) *testserver.Node {
+			return cluster.Without(leader)[0]
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := startCluster(t, 3, "--waiter-grace", "60s")
+			victim := pick(cluster, cluster.Leader())
+			rest := cluster.Without(victim)
+			c, waiters := fillQueue(t, rest[0], victim, rest[1])
+
+			victim.Kill()
+
+			awaitLostNodeWaiters := func(want int64) {
+				t.Helper()
+				testutil.Await(t, func() error {
+					if got := resptest.Numbers(c.MustDo("SEM.INFO", "lock")); got["lost_node_waiters"] != want || got["waiters"] != 3 {
+						return fmt.Errorf("got %v, want 3 waiters and %d of a lost node", got, want)
+					}
+					return nil
+				})
+			}
+			awaitLostNodeWaiters(1)
+			reconnected := rest[1].Dial()
+			reconnected.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "w1", "LEASE", 60_000, "WAIT", 120_000)
+			awaitLostNodeWaiters(0)
+			c.AwaitQueue("lock", "w0", "w1", "w2")
+			waiters[1] = reconnected
+			expectGrantOrder(t, c, waiters, "w0", "w1", "w2")
+		})
+	}
+}
+
+func TestDisconnectFromFollowerRemovesWaiter(t *testing.T) {
+	for name, hangUp := range map[string]func(c *resptest.Client) error{
+		"close": func(c *resptest.Client) error { return c.Close() },
+		"reset": func(c *resptest.Client) error { return c.Reset() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := startCluster(t, 3)
+			lead := cluster.Leader()
+			rest := cluster.Without(lead)
+			c, waiters := fillQueue(t, lead, rest[0], rest[1])
+
+			must(t, hangUp(waiters[1]))
+
+			c.AwaitQueue("lock", "w0", "w2")
+			expectGrantOrder(t, c, []*resptest.Client{waiters[0], waiters[2]}, "w0", "w2")
+		})
+	}
+}

@@ -1,0 +1,108 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/semserver/semserver/tests/faults/internal/history"
+)
+
+// checkDurability verifies that no reply contradicts a grant that is known to be live.
+func checkDurability(c *checker) []Violation {
+	var found []Violation
+	for _, o := range c.ops {
+		for _, g := range c.byHolder[o.Holder] {
+			begin, end := g.liveInterval()
+			if o.Call < begin || o.Return >= end {
+				continue
+			}
+			if reason := g.contradiction(o); reason != "" {
+				found = append(found, c.violation("acknowledged grants", reason, g.ack, o))
+			}
+		}
+	}
+	return found
+}
+
+// contradiction describes how o contradicts g, or returns "".
+func (g *grant) contradiction(o history.Op) string {
+	r := o.Result
+	switch {
+	case r.Outcome == history.Null && !o.Fresh:
+		return "the holder's retry got a null reply"
+	case r.Outcome != history.Done:
+		return ""
+	case o.Kind == history.Acquire && !o.Fresh:
+		return g.replayMismatch(o)
+	case o.Kind == history.Renew || o.Kind == history.Release || o.Kind == history.Check:
+		if (o.Token == 0 || o.Token == g.token) && r.Number == 0 {
+			return "a live grant is reported as not held"
+		}
+	}
+	return ""
+}
+
+// replayMismatch describes how the reply to a retry differs from g, or returns "".
+func (g *grant) replayMismatch(o history.Op) string {
+	reply := o.Result.Grant
+	switch {
+	case reply.Token != g.token:
+		return "the holder's retry got a different grant"
+	case !reply.Replayed:
+		return "the holder's retry is not marked as replayed"
+	case !slices.Equal(reply.Slots, g.slots):
+		return fmt.Sprintf("slots changed from %v to %v", g.slots, reply.Slots)
+	case reply.Lease+rounding < g.earliestExpiry(o.Call)-o.Return:
+		return fmt.Sprintf("lease has %v left, less than acknowledged", reply.Lease)
+	case reply.Lease > maxElapsed(max(g.origin.Lease, g.ack.Lease)):
+		return fmt.Sprintf("lease has %v left, more than requested", reply.Lease)
+	}
+	return ""
+}
+
+// checkReleases verifies that a grant is released at most once and is never live after it has ended.
+func checkReleases(c *checker) []Violation {
+	var found []Violation
+	for _, g := range c.grants {
+		endedAt := never // time of the first reply that shows the grant has ended
+		var endedBy, released history.Op
+		for _, o := range g.ops {
+			ends := o.Kind == history.Release && o.Result.Number == 1
+			if ends && released.Kind != "" {
+				found = append(found, c.violation("releases", "a grant is released twice", released, o))
+			}
+			if ends {
+				released = o
+			}
+			// A request that was sent before the grant was acknowledged may simply have come too early.
+			findsEnded := !live(o) && o.Call >= g.ack.Return
+			if (ends || findsEnded) && o.Return < endedAt {
+				endedAt = o.Return
+				endedBy = o
+			}
+		}
+		for _, o := range g.ops {
+			if live(o) && o.Call > endedAt {
+				found = append(found, c.violation("releases", "a grant is live after it ended", g.ack, endedBy, o))
+			}
+		}
+	}
+	return append(found, c.grantsAfterNull()...)
+}
+
+// grantsAfterNull finds clients that hold a permit although their acquire failed.
+func (c *checker) grantsAfterNull() []Violation {
+	last := map[string]history.Op{} // latest acquire by holder
+	var found []Violation
+	for _, o := range c.ops {
+		before, ok := last[o.Holder]
+		if o.Kind == history.Release && o.Token == 0 && o.Result.Outcome == history.Done && o.Result.Number == 1 && ok &&
+			before.Result.Outcome != history.Done && !c.mayHold(o.Holder, o.Call, o.Return) {
+			found = append(found, c.violation("replies", "a failed acquire holds a permit", before, o))
+		}
+		if o.Kind == history.Acquire {
+			last[o.Holder] = o
+		}
+	}
+	return found
+}

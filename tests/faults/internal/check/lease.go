@@ -1,0 +1,66 @@
+package check
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/semserver/semserver/tests/faults/internal/history"
+)
+
+// checkLeaseDurations verifies that grants and renewals have the requested lease.
+func checkLeaseDurations(c *checker) []Violation {
+	var found []Violation
+	for _, o := range c.ops {
+		if got, requested := leaseOf(o); got > requested || got < requested-maxElapsed(o.Return-o.Call) {
+			found = append(found, c.violation("leases", fmt.Sprintf("got a lease of %v, requested %v", got, requested), o))
+		}
+	}
+	return found
+}
+
+// leaseOf returns the granted and the requested lease, or zeros if o sets no lease. It skips acquires with
+// WAIT, whose reply a network fault may have delayed.
+func leaseOf(o history.Op) (got, requested time.Duration) {
+	switch {
+	case o.Result.Outcome != history.Done:
+	case o.Kind == history.Acquire && o.Wait == 0 && !o.Result.Grant.Replayed:
+		return o.Result.Grant.Lease, o.Lease
+	case o.Kind == history.Renew && o.Result.Number != 0 && o.Lease != 0:
+		return time.Duration(o.Result.Number) * time.Millisecond, o.Lease
+	}
+	return 0, 0
+}
+
+// checkExpiry verifies that leases expire on time.
+func checkExpiry(c *checker) []Violation {
+	var found []Violation
+	for _, g := range c.grants {
+		for _, o := range g.ops {
+			due := g.latestExpiry(c, o.Call)
+			if !live(o) || due == never || o.Call <= due {
+				continue
+			}
+			if delay := c.maxExpiryDelay(g.ack.Call, o.Call); o.Call > due+delay {
+				found = append(found, c.violation("expiry", fmt.Sprintf("lease is still live after its expiry at %v (allowed delay: %v)", due, delay), g.ack, o))
+			}
+		}
+	}
+	return found
+}
+
+// latestExpiry returns when g must have expired in a healthy cluster, or never if that is unknown.
+func (g *grant) latestExpiry(c *checker, at time.Duration) time.Duration {
+	end := g.ack.Return + maxElapsed(g.ack.Result.Grant.Lease)
+	for _, o := range c.ops {
+		if o.Holder != g.holder || o.Kind != history.Renew || o.Call > at {
+			continue
+		}
+		switch {
+		case o.Result.Outcome == history.Unknown:
+			return never
+		case o.Result.Outcome == history.Done && o.Result.Number > 0:
+			end = max(end, o.Return+maxElapsed(time.Duration(o.Result.Number)*time.Millisecond))
+		}
+	}
+	return end
+}
