@@ -30,7 +30,7 @@ func TestAPIExposesOnlyStableTypes(t *testing.T) {
 
 func TestUnstableTypesAreDetected(t *testing.T) {
 	t.Parallel()
-	got := unstableTypes(t, module+"/internal/membackend")
+	got := unstableTypes(t, module+"/internal/testing/membackend")
 	if want := module + "/semaphore.Limits"; !slices.Contains(got, want) {
 		t.Errorf("unstable types = %q, want %s among them", got, want)
 	}

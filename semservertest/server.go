@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/membackend"
+	"github.com/semserver/semserver/internal/testing/membackend"
 	"github.com/semserver/semserver/server"
 )
 

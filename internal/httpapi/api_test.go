@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/membackend"
 	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/testing/membackend"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
