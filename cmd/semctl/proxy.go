@@ -21,10 +21,10 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/client/semhttp"
+	"github.com/semserver/semserver/cmd/internal/logqueue"
 	"github.com/semserver/semserver/cmd/semctl/internal/proxy"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
 	"github.com/semserver/semserver/internal/filelimit"
-	"github.com/semserver/semserver/internal/logqueue"
 	"github.com/semserver/semserver/internal/semfile"
 )
 

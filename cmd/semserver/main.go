@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/semserver/semserver/cluster"
-	"github.com/semserver/semserver/internal/logqueue"
+	"github.com/semserver/semserver/cmd/internal/logqueue"
 	"github.com/semserver/semserver/internal/version"
 )
 
