@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/semserver/semserver/internal/flagonce"
+	"github.com/semserver/semserver/cmd/internal/startup"
 )
 
 // parser converts and validates the value of a flag or argument.
@@ -125,7 +125,7 @@ func rejectRepeatedFlags(root *cobra.Command, commandLine []string) error {
 		_, ok := f.Value.(cobra.SliceValue)
 		return ok
 	}
-	return flagonce.Check(cmd.Flags(), args, isList)
+	return startup.CheckFlags(cmd.Flags(), args, isList)
 }
 
 // argsFromUsage checks the number of arguments against a usage line such as "list [PATTERN]".

@@ -22,9 +22,9 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/client/semhttp"
 	"github.com/semserver/semserver/cmd/internal/logqueue"
+	"github.com/semserver/semserver/cmd/internal/startup"
 	"github.com/semserver/semserver/cmd/semctl/internal/proxy"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
-	"github.com/semserver/semserver/internal/filelimit"
 	"github.com/semserver/semserver/internal/semfile"
 )
 
@@ -220,7 +220,7 @@ func (opts *proxyOptions) proxyConfig(c *client.Client, logger *slog.Logger) (pr
 	config.Client = c
 	config.Logger = logger
 	config.FailsOpen = opts.failsOpen()
-	config.FileLimit = filelimit.Get()
+	config.FileLimit = startup.FileLimit()
 
 	config.Wait = opts.request.wait
 	if opts.request.wait == 0 {

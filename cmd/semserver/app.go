@@ -14,8 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/cluster"
+	"github.com/semserver/semserver/cmd/internal/startup"
 	"github.com/semserver/semserver/internal/budget"
-	"github.com/semserver/semserver/internal/filelimit"
 	"github.com/semserver/semserver/internal/httpapi"
 	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/internal/version"
@@ -75,7 +75,7 @@ func newApp(cfg *config) *app {
 
 // start returns once clients can connect, which may be before the backend is ready. The caller must call run.
 func start(cfg *config) (*app, error) {
-	cfg.capClients(filelimit.Get())
+	cfg.capClients(startup.FileLimit())
 
 	a := newApp(cfg)
 	if err := a.open(); err != nil {

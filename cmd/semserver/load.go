@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/semserver/semserver/internal/flagonce"
+	"github.com/semserver/semserver/cmd/internal/startup"
 	"github.com/semserver/semserver/internal/semfile"
 )
 
@@ -96,7 +96,7 @@ func parseArgs(flags *pflag.FlagSet, args []string) error {
 	if flags.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q; see semserver --help", flags.Arg(0))
 	}
-	return flagonce.Check(flags, args, isRepeatable)
+	return startup.CheckFlags(flags, args, isRepeatable)
 }
 
 // explainUnknownFlag adds a hint for the likely mistake.

@@ -1,4 +1,4 @@
-package flagonce
+package startup
 
 import (
 	"fmt"
@@ -6,11 +6,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Check returns an error if args repeat a flag that takes one value. flags must already have parsed args, and its values
-// do not change. A flag takes several values if repeatable says so.
+// CheckFlags returns an error if args repeat a flag that takes one value. pflag would silently use the last value, so
+// "semctl run --sem a --sem b" would run its job without a permit of a.
 //
+// flags must already have parsed args, and its values do not change. A flag takes several values if repeatable says so.
 // The error does not show the values, because they may contain a password.
-func Check(flags *pflag.FlagSet, args []string, repeatable func(*pflag.Flag) bool) error {
+func CheckFlags(flags *pflag.FlagSet, args []string, repeatable func(*pflag.Flag) bool) error {
 	seen := map[string]bool{}
 	return flags.ParseAll(args, func(f *pflag.Flag, _ string) error {
 		isSwitch := f.NoOptDefVal != "" // such as --json
