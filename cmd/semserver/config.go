@@ -12,7 +12,7 @@ import (
 
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/internal/budget"
-	"github.com/semserver/semserver/internal/certreload"
+	"github.com/semserver/semserver/internal/filewatch"
 	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/internal/semfile"
 	"github.com/semserver/semserver/internal/version"
@@ -52,7 +52,7 @@ type config struct {
 	grafanaURL      string
 	aclFile         string
 	secretFile      string // --cluster-secret-file
-	tls             certreload.Files
+	tls             filewatch.CertFiles
 	redisURL        string // empty in cluster mode
 	shutdownTimeout time.Duration
 	maxMemory       *int64 // nil for the default
@@ -68,10 +68,10 @@ type config struct {
 
 	// Derived by loadConfig.
 	log           *slog.Logger
-	level         *slog.LevelVar      // of log
-	cert          *certreload.Watcher // nil without TLS
-	unknownEnv    []string            // SEMSERVER_ variables that name no setting
-	passwordInEnv bool                // SEMSERVER_PASSWORD is set, which only clients read
+	level         *slog.LevelVar         // of log
+	cert          *filewatch.Certificate // nil without TLS
+	unknownEnv    []string               // SEMSERVER_ variables that name no setting
+	passwordInEnv bool                   // SEMSERVER_PASSWORD is set, which only clients read
 
 	// exit ends the process without a shutdown.
 	exit func(status int)

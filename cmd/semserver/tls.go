@@ -7,13 +7,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/internal/certreload"
+	"github.com/semserver/semserver/internal/filewatch"
 )
 
 // loadCertificate loads the certificate for client connections, if TLS is configured.
 func (c *config) loadCertificate() (err error) {
 	switch {
-	case c.tls == certreload.Files{} && c.tlsListen == "" && c.https == "":
+	case c.tls == filewatch.CertFiles{} && c.tlsListen == "" && c.https == "":
 		return nil
 	case c.tls.Certificate == "" || c.tls.Key == "":
 		return errors.New("TLS requires both --tls-cert and --tls-key")
@@ -21,10 +21,10 @@ func (c *config) loadCertificate() (err error) {
 		return errors.New("--tls-cert requires --listen or --tls-listen")
 	}
 
-	c.cert, err = certreload.Open(c.tls, certreload.Options{
+	c.cert, err = filewatch.OpenCertificate(c.tls, filewatch.CertOptions{
 		Purpose: "clients",
 		Logger:  c.log,
-		Check:   func(bundle *certreload.Bundle) error { return bundle.CheckValidity(time.Now()) },
+		Check:   func(bundle *filewatch.Bundle) error { return bundle.CheckValidity(time.Now()) },
 	})
 	return err
 }
@@ -45,7 +45,7 @@ func (c *config) tlsConfig() *tls.Config {
 	return cfg
 }
 
-func expiryGauge(cert *certreload.Watcher) prometheus.Collector {
+func expiryGauge(cert *filewatch.Certificate) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "semserver_tls_certificate_expiry_timestamp_seconds", Help: "Expiry of the --tls-cert certificate, in Unix time.",
 	}, func() float64 { return float64(cert.Current().Certificate.Leaf.NotAfter.Unix()) })

@@ -1,4 +1,5 @@
-// Package filewatch reloads files, such as certificates and ACLs, when their contents change.
+// Package filewatch reloads files when their contents change. A [Watcher] does that for any files, such as ACLs, and a
+// [Certificate] for those of TLS.
 //
 // It polls, because file system events miss changes on network drives and in Kubernetes secret volumes, which
 // swap a symlink. New contents are applied only after two polls agree, so a file that is being written is skipped.

@@ -8,13 +8,13 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/semserver/semserver/internal/certreload"
+	"github.com/semserver/semserver/internal/filewatch"
 )
 
 // mutualTLS authenticates peers by certificate. The files are reloaded when they change. To rotate the CA, put
 // both the old and the new one into the CA file for a while.
 type mutualTLS struct {
-	*certreload.Watcher
+	*filewatch.Certificate
 	files Security
 	host  string // advertised host, which the certificate must name
 }
@@ -25,17 +25,17 @@ func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error
 	}
 
 	m := &mutualTLS{files: s, host: withoutZone(host)}
-	files := certreload.Files{Certificate: s.CertFile, Key: s.KeyFile, CA: s.CAFile}
-	watcher, err := certreload.Open(files, certreload.Options{Purpose: "peers", Check: m.check, Logger: log})
+	files := filewatch.CertFiles{Certificate: s.CertFile, Key: s.KeyFile, CA: s.CAFile}
+	certificate, err := filewatch.OpenCertificate(files, filewatch.CertOptions{Purpose: "peers", Check: m.check, Logger: log})
 	if err != nil {
 		return nil, err
 	}
-	m.Watcher = watcher
+	m.Certificate = certificate
 	return m, m.check(m.Current())
 }
 
 // check returns an error if peers with the same CA would reject this node's certificate.
-func (m *mutualTLS) check(bundle *certreload.Bundle) error {
+func (m *mutualTLS) check(bundle *filewatch.Bundle) error {
 	if err := verifyOwnCertificate(bundle, m.host); err != nil {
 		return fmt.Errorf("peers would not accept the certificate %s: %w", m.files.CertFile, err)
 	}
@@ -43,7 +43,7 @@ func (m *mutualTLS) check(bundle *certreload.Bundle) error {
 }
 
 // verifyOwnCertificate checks the certificate as peers will, for both server and client use.
-func verifyOwnCertificate(bundle *certreload.Bundle, host string) error {
+func verifyOwnCertificate(bundle *filewatch.Bundle, host string) error {
 	intermediates := x509.NewCertPool()
 	for _, der := range bundle.Certificate.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)

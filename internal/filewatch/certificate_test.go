@@ -1,4 +1,4 @@
-package certreload
+package filewatch
 
 import (
 	"crypto/x509"
@@ -18,10 +18,10 @@ const (
 	notReloaded = `msg="certificate for tests not reloaded; keeping the previous one"`
 )
 
-func mustOpen(t *testing.T, p testutil.CertFiles) (*Watcher, *testutil.LogBuffer) {
+func mustOpen(t *testing.T, p testutil.CertFiles) (*Certificate, *testutil.LogBuffer) {
 	t.Helper()
 	log := &testutil.LogBuffer{}
-	w, err := Open(Files{p.Certificate, p.Key, p.Authority}, Options{
+	w, err := OpenCertificate(CertFiles{p.Certificate, p.Key, p.Authority}, CertOptions{
 		Purpose: "tests", Logger: slog.New(slog.NewTextHandler(log, nil)),
 		Check: func(b *Bundle) error { return b.CheckValidity(time.Now()) },
 	})
@@ -31,12 +31,12 @@ func mustOpen(t *testing.T, p testutil.CertFiles) (*Watcher, *testutil.LogBuffer
 	return w, log
 }
 
-func pollTwice(w *Watcher) {
+func pollTwice(w *Certificate) {
 	w.Poll()
 	w.Poll()
 }
 
-func TestReload(t *testing.T) {
+func TestCertificateIsReloaded(t *testing.T) {
 	ours, theirs := testutil.NewAuthority(t), testutil.NewAuthority(t)
 	files := ours.Issue(t, "a")
 	w, log := mustOpen(t, files)
@@ -57,7 +57,7 @@ func TestReload(t *testing.T) {
 	}
 }
 
-func TestInvalidFilesAreNotLoaded(t *testing.T) {
+func TestInvalidCertificateFilesAreNotLoaded(t *testing.T) {
 	ca := testutil.NewAuthority(t)
 	for name, corrupt := range map[string]func(testutil.CertFiles){
 		"garbage":      func(p testutil.CertFiles) { testutil.WritePEM(t, p.Certificate, "CERTIFICATE", []byte("garbage")) },
@@ -124,14 +124,14 @@ func TestOpenErrorNamesTheFile(t *testing.T) {
 	p := testutil.NewAuthority(t).Issue(t, "a")
 	other := testutil.NewAuthority(t).Issue(t, "a")
 	for _, c := range []struct {
-		files Files
+		files CertFiles
 		want  string
 	}{
-		{Files{"/nowhere", p.Key, ""}, "read certificate for tests: stat /nowhere"},
-		{Files{p.Certificate, other.Key, ""}, "certificate " + p.Certificate + " and key " + other.Key},
-		{Files{p.Certificate, p.Key, p.Key}, "CA file " + p.Key + " contains no certificate"},
+		{CertFiles{"/nowhere", p.Key, ""}, "read certificate for tests: stat /nowhere"},
+		{CertFiles{p.Certificate, other.Key, ""}, "certificate " + p.Certificate + " and key " + other.Key},
+		{CertFiles{p.Certificate, p.Key, p.Key}, "CA file " + p.Key + " contains no certificate"},
 	} {
-		if _, err := Open(c.files, Options{Purpose: "tests"}); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := OpenCertificate(c.files, CertOptions{Purpose: "tests"}); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want an error with %q", err, c.want)
 		}
 	}
