@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
-	"github.com/semserver/semserver/internal/semfile"
 )
 
 type acquireOptions struct {

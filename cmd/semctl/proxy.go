@@ -22,10 +22,10 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/client/semhttp"
 	"github.com/semserver/semserver/cmd/internal/logqueue"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/internal/startup"
 	"github.com/semserver/semserver/cmd/semctl/internal/proxy"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
-	"github.com/semserver/semserver/internal/semfile"
 )
 
 const proxyHelp = `Forward HTTP requests to an upstream, each while it holds a permit. All

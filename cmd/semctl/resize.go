@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/internal/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 )
 
 // defineSettings adds the flags that create and resize share, apart from bucketFlags. Their names and

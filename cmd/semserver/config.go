@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/cluster"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/filewatch"
 	"github.com/semserver/semserver/internal/monitor"
-	"github.com/semserver/semserver/internal/semfile"
 	"github.com/semserver/semserver/internal/version"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/server"

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/internal/startup"
-	"github.com/semserver/semserver/internal/semfile"
 )
 
 const envPrefix = "SEMSERVER_"

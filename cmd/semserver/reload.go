@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/cluster"
-	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 )
 
 // reloadable returns the keys of the configuration file that take effect without a restart. Each function applies its

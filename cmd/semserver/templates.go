@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"

@@ -4,11 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/semfile"
 	"github.com/semserver/semserver/internal/testing/proxy"
 	"github.com/semserver/semserver/internal/testing/redisd"
 )
@@ -69,9 +69,13 @@ func TestMoveFromRedisModeToACluster(t *testing.T) {
 
 	// Any one entry covers the tokens that Redis's clock has given to a semaphore that is gone.
 	file := string(must(os.ReadFile(filepath.Join(move.Dir, "semaphores.yaml"))))
-	for _, entry := range must(semfile.Parse(strings.NewReader(file))) {
-		if entry.MinToken < deleted.Token {
-			t.Errorf("%q has the floor %d, below the token %d of a deleted semaphore", entry.Name, entry.MinToken, deleted.Token)
+	floors := regexp.MustCompile(`min-token: (\d+)`).FindAllStringSubmatch(file, -1)
+	if len(floors) != 3 {
+		t.Errorf("got %d floors, want one for each of 3 semaphores:\n%s", len(floors), file)
+	}
+	for _, match := range floors {
+		if floor := must(strconv.ParseInt(match[1], 10, 64)); floor < deleted.Token {
+			t.Errorf("the floor %d is below the token %d of a deleted semaphore:\n%s", floor, deleted.Token, file)
 		}
 	}
 	applyFile(t, balancer.Addr, file).wantExit(0).awaitOutput(`\Asemctl: 0 created, 0 updated, 3 unchanged\n\z`)

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/semaphore"
 )
 

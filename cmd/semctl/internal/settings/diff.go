@@ -3,7 +3,7 @@ package settings
 import (
 	"slices"
 
-	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/semaphore"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 )
 
 // concurrentUpdates is how many semaphores Apply changes at a time. Their commands share the server's writes to disk.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/semfile"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/semservertest"
