@@ -77,7 +77,7 @@ govulncheck: ## Look for known vulnerabilities in the Go code that we ship (need
 	$(TOOL) govulncheck ./cmd/... ./client/... ./semservertest/...
 
 .PHONY: test-e2e
-test-e2e: redis terminal prometheus ## Run the Go tests in tests/, which start real servers (SUITE=cluster ARGS='-run Restore')
+test-e2e: redis terminal prometheus ## Run the Go tests in tests/, which start real servers (SUITE=e2e ARGS='-run TestCluster')
 	$(GO) test -p 3 -timeout 20m ./tests/$(or $(SUITE),...) $(ARGS)
 
 .PHONY: test-all
@@ -89,10 +89,10 @@ test-all: redis terminal prometheus ## Run all tests with the race detector, the
 ##@ Test one part
 
 .PHONY: test-console
-test-console: build redis internal/httpapi/console/node_modules tests/console/node_modules ## Test the web console in Chromium
+test-console: build redis internal/httpapi/console/node_modules tests/e2e/console/node_modules ## Test the web console in Chromium
 	@tools/install "$${CHROMIUM:-chromium}"
 	cd internal/httpapi/console && npm run -s format -- --check && npm run -s build -- --check
-	node --test --test-concurrency=2 --test-reporter=spec tests/console/*.test.js
+	node --test --test-concurrency=2 --test-reporter=spec tests/e2e/console/*.test.js
 
 # The pages mostly wait for jobs and timeouts, so many run at once.
 .PHONY: test-docs
@@ -108,7 +108,7 @@ test-deploy: build redis prometheus ## Validate the Helm chart and the compose f
 
 .PHONY: test-proxy
 test-proxy: ## Test four "semctl proxy" with the official OpenAI client, a leader kill and a proxy kill
-	tests/proxy/run $(ARGS)
+	tests/e2e/testdata/openai/run $(ARGS)
 
 .PHONY: test-litellm
 test-litellm: build ## Test the LiteLLM example with four proxies (ARGS='-k outage')
@@ -116,7 +116,7 @@ test-litellm: build ## Test the LiteLLM example with four proxies (ARGS='-k outa
 
 .PHONY: monitoring
 monitoring: redis prometheus ## Test the event log, the alerts and the dashboard with a real Prometheus
-	$(GO) test -count=1 ./tests/monitoring
+	$(GO) test -count=1 ./tests/e2e -run ^TestMonitoring
 
 ##@ Test the clients
 

@@ -29,7 +29,7 @@ updates:
     directories:
       - /internal/httpapi/console
       - /sdk/typescript
-      - /tests/console
+      - /tests/e2e/console
       - /tests/redisclients/js
     schedule: {interval: monthly}
     cooldown: {default-days: 7}
@@ -45,7 +45,7 @@ updates:
       - /examples/litellm/tests
       - /sdk/python
       - /tests/docs/testdata/python
-      - /tests/proxy
+      - /tests/e2e/testdata/openai
       - /tests/redisclients/python
       - /tests/sdk/python
       - /tools/site

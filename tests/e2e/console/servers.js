@@ -1,0 +1,125 @@
+// Starts real servers. Each one is killed when its test ends.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+
+const BINARY = fileURLToPath(new URL("../../../bin/semserver", import.meta.url));
+
+// Outgoing connections use 127.0.0.1, so they cannot take a port on this address while its server is down.
+const HOST = process.platform === "linux" ? "127.0.9.1" : "127.0.0.1";
+
+const FLAGS = ["--log-level", "error", "--history-interval", "1s"];
+
+export const PASSWORD = "sésame:芝麻";
+const USERS = `user admin on >${PASSWORD} ~* +@all
+user viewer on >${PASSWORD} ~* +@connection +@read
+user nogroups on >${PASSWORD} ~* +@connection +@read -sem.groups
+user team on >${PASSWORD} %R~* ~team-* +@all -@dangerous
+`;
+
+const root = mkdtempSync(join(tmpdir(), "semserver-console-"));
+process.on("exit", () => rmSync(root, { recursive: true }));
+const usedPorts = new Set();
+
+/** Retries check until it no longer throws. */
+export async function eventually(check) {
+  const deadline = Date.now() + 30_000;
+  for (;;) {
+    try {
+      return await check();
+    } catch (error) {
+      if (Date.now() > deadline) throw error;
+    }
+    await sleep(50);
+  }
+}
+
+async function freePort() {
+  const listener = createServer().listen(0, HOST);
+  await once(listener, "listening");
+  const { port } = listener.address();
+  await once(listener.close(), "close");
+  if (usedPorts.has(port)) return freePort();
+  usedPorts.add(port);
+  return port;
+}
+
+const freeAddress = async () => `${HOST}:${await freePort()}`;
+
+/** Starts a process, and returns a function that kills it. A panic in its log fails the test file. */
+function launch(t, cwd, command, args) {
+  const child = spawn(command, args, { cwd, stdio: ["ignore", "ignore", "pipe"] });
+  createInterface({ input: child.stderr }).on("line", (line) => {
+    console.error(line);
+    if (/panic:|panic serving|fatal error:/.test(line)) process.exitCode = 1;
+  });
+  const exited = once(child, "exit");
+  function kill() {
+    child.kill("SIGKILL");
+    return exited;
+  }
+  t.after(kill);
+  return kill;
+}
+
+/** Starts a server. With auth, it has the users above. */
+export async function startServer(t, { auth = false, flags = [] } = {}) {
+  const dir = mkdtempSync(join(root, "node-"));
+  const http = await freeAddress();
+  const args = ["--listen", await freeAddress(), "--http", http, ...FLAGS, ...flags];
+  const headers = { "Content-Type": "application/json" };
+  if (auth) {
+    writeFileSync(join(dir, "users.acl"), USERS, { mode: 0o600 });
+    args.push("--acl-file", "users.acl");
+    headers.Authorization = `Basic ${Buffer.from(`admin:${PASSWORD}`).toString("base64")}`;
+  }
+  const path = (key) => `/v1/semaphores/${encodeURIComponent(key)}`;
+  const server = {
+    url: `http://${http}`,
+    async start() {
+      server.kill = launch(t, dir, BINARY, args);
+      await eventually(async () => assert.ok((await fetch(`${server.url}/readyz`)).ok));
+    },
+    async call(method, path, body) {
+      const response = await fetch(server.url + path, { method, headers, body: JSON.stringify(body) });
+      const text = await response.text();
+      assert.ok(response.ok, text);
+      return text && JSON.parse(text);
+    },
+    info: (key) => server.call("GET", path(key)),
+    get: (key, resource) => server.call("GET", `${path(key)}/${resource}`),
+    create: (key, capacity, settings) => server.call("PUT", path(key), { capacity, ...settings }),
+    post: (key, action, body) => server.call("POST", `${path(key)}/${action}`, body),
+    acquire: (key, holder, options) =>
+      server.post(key, "acquire", { holder, label: holder, lease_ms: 600_000, ...options }),
+    async enqueue(key, holder, options) {
+      const { waiters } = await server.info(key);
+      server.acquire(key, holder, { wait_ms: 600_000, ...options }).catch(() => {}); // fails when the server stops
+      await eventually(async () => assert.equal((await server.info(key)).waiters, waiters + 1));
+    },
+  };
+  await server.start();
+  return server;
+}
+
+/** Starts the nodes node-0, node-1 and node-2. */
+export async function startCluster(t, options) {
+  const peers = [await freeAddress(), await freeAddress(), await freeAddress()];
+  const common = ["--bootstrap-expect", "3", "--join", peers.join(",")];
+  const flags = (peer, i) => ["--node-id", `node-${i}`, "--peer-listen", peer, ...common];
+  return Promise.all(peers.map((peer, i) => startServer(t, { ...options, flags: flags(peer, i) })));
+}
+
+export async function startRedisMode(t) {
+  const port = await freePort();
+  const killRedis = launch(t, root, "redis-server", ["--bind", HOST, "--port", port, "--save", ""]);
+  const server = await startServer(t, { flags: ["--redis", `redis://${HOST}:${port}`] });
+  return Object.assign(server, { killRedis });
+}

@@ -1,0 +1,167 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
+)
+
+// oneGrantADay is a configuration under which the second grant of a semaphore shows that its rate is missing.
+const oneGrantADay = `
+semaphores:
+  - match: llm-*
+    capacity: 5
+    rate: 1/24h
+`
+
+func configPath(t *testing.T) string { return filepath.Join(t.TempDir(), "semserver.yaml") }
+
+// writeConfig writes a file, and returns the flag for it.
+func writeConfig(t *testing.T, path, text string) string {
+	t.Helper()
+	wantErr(t, os.WriteFile(path, []byte(text), 0o600), nil)
+	return "--config=" + path
+}
+
+// reload sends SIGHUP, and waits until the node has logged a text.
+func reload(t *testing.T, n *testserver.Node, logged string) {
+	t.Helper()
+	n.Signal(syscall.SIGHUP)
+	testutil.Until(t, "the log has "+logged, func() bool { return strings.Contains(n.Log(), logged) })
+}
+
+// wantOneGrant lets an application that asks for a capacity of 100 use a semaphore first, from many goroutines.
+func wantOneGrant(t *testing.T, c *client.Client, name string, capacity int64) {
+	t.Helper()
+	var granted atomic.Int64
+	var wg sync.WaitGroup
+	for range 20 {
+		wg.Go(func() {
+			if _, err := c.Acquire(t.Context(), name, client.Capacity(100), client.Wait(0)); err == nil {
+				granted.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+
+	info, err := c.Info(t.Context(), name)
+	wantErr(t, err, nil)
+	if granted.Load() != 1 || info.Capacity != capacity {
+		t.Fatalf("%s: got %d grants and capacity %d, want 1 and %d", name, granted.Load(), info.Capacity, capacity)
+	}
+}
+
+func TestGoClientTemplateAppliesFromTheFirstGrant(t *testing.T) {
+	t.Parallel()
+	for mode, start := range map[string]func(t *testing.T, flag string) *testserver.Node{
+		"cluster": func(t *testing.T, flag string) *testserver.Node { return testserver.Start(t, flag) },
+		"redis": func(t *testing.T, flag string) *testserver.Node {
+			return testserver.StartRedisMode(t, redisd.Run(t).URL(), flag)
+		},
+	} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			path := configPath(t)
+			n := start(t, writeConfig(t, path, oneGrantADay))
+			c := open(t, client.Config{Addrs: []string{n.Addr}})
+			wantOneGrant(t, c, "llm-a", 5)
+			wantTemplateWithoutTheLibrary(t, n)
+
+			writeConfig(t, path, oneGrantADay+"    rat: 2/1s\n")
+			reload(t, n, "line 6: unknown key")
+			wantOneGrant(t, c, "llm-b", 5)
+
+			// A new template changes only the semaphores that are created afterwards.
+			writeConfig(t, path, strings.Replace(oneGrantADay, "capacity: 5", "capacity: 7", 1))
+			reload(t, n, "configuration reloaded")
+			if err := n.Dial().CheckUsage("llm-a", 1, 4, 0); err != nil {
+				t.Error(err)
+			}
+			_, err := c.Delete(t.Context(), "llm-a", true)
+			wantErr(t, err, nil)
+			wantOneGrant(t, c, "llm-a", 7)
+
+			wantErr(t, c.Create(t.Context(), "llm-explicit", 2, client.CreateOptions{}), nil)
+			n.Dial().Acquire("llm-explicit")
+			n.Dial().Acquire("llm-explicit") // SEM.CREATE has taken no rate from the template
+		})
+	}
+}
+
+// wantTemplateWithoutTheLibrary uses semaphores first in a transaction, with ASYNC, and through HTTP.
+func wantTemplateWithoutTheLibrary(t *testing.T, n *testserver.Node) {
+	t.Helper()
+	raw := n.Dial()
+	raw.Want("OK", "MULTI")
+	raw.Want("QUEUED", "SEM.ACQUIRE", "llm-multi", "CAPACITY", 100)
+	raw.Want("QUEUED", "SEM.ACQUIRE", "llm-multi", "CAPACITY", 100)
+	raw.MustDo("EXEC")
+	wantErr(t, raw.CheckUsage("llm-multi", 1, 4, 0), nil)
+
+	raw.Acquire("llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "1")
+	raw.Want("WAITING 600000", "SEM.ACQUIRE", "llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "2")
+
+	for range 2 {
+		url := "http://" + n.HTTP + "/v1/semaphores/llm-http/acquire"
+		response, err := http.Post(url, "application/json", strings.NewReader(`{"capacity": 100}`))
+		wantErr(t, err, nil)
+		wantErr(t, response.Body.Close(), nil)
+	}
+	wantErr(t, raw.CheckUsage("llm-http", 1, 4, 0), nil)
+}
+
+func TestGoClientEachNodeAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
+	t.Parallel()
+	const tenants = 300
+	cluster := testserver.Config{}.NewCluster(t, 3)
+	for _, n := range cluster.Nodes {
+		text := strings.Replace(oneGrantADay, "capacity: 5", fmt.Sprint("capacity: ", n.Number), 1) + "    groups:\n"
+		for i := range tenants {
+			text += fmt.Sprintf("      - {name: tenant-%d, weight: %d}\n", i, n.Number)
+		}
+		n.Flags = append(n.Flags, writeConfig(t, configPath(t), text))
+	}
+	cluster.Start()
+
+	clients := map[*testserver.Node]*client.Client{}
+	for _, n := range cluster.Nodes {
+		clients[n] = open(t, client.Config{Addrs: []string{n.Addr}, RetryTimeout: testutil.Timeout})
+	}
+	useEachNode := func(round string) {
+		cluster.Leader()
+		for _, n := range cluster.Running() {
+			n.AwaitReady()
+			name := fmt.Sprint("llm-", round, n.Number)
+			wantOneGrant(t, clients[n], name, int64(n.Number))
+
+			weighted := 0
+			for group, err := range clients[n].Groups(t.Context(), name) {
+				wantErr(t, err, nil)
+				if group.Group != "" && group.Weight == int64(n.Number) {
+					weighted++
+				}
+			}
+			if weighted != tenants {
+				t.Fatalf("%s: got %d groups with the node's weight, want %d", name, weighted, tenants)
+			}
+		}
+	}
+
+	useEachNode("first")
+	leader := cluster.Leader()
+	leader.Kill()
+	useEachNode("failover")
+	leader.Start()
+	useEachNode("restart")
+}

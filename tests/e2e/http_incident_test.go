@@ -1,0 +1,183 @@
+package e2e
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
+)
+
+// await repeats a GET until the response matches a regular expression.
+func (c *apiClient) await(path, pattern string) {
+	c.Helper()
+	testutil.Await(c, func() error {
+		r, err := http.Get(c.url + path)
+		if err != nil {
+			return err
+		}
+		defer r.Body.Close()
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			return err
+		}
+		if !regexp.MustCompile(pattern).Match(body) {
+			return fmt.Errorf("%s: got %s, want %s", path, body, pattern)
+		}
+		return nil
+	})
+}
+
+// get decodes the response to a GET, which must succeed.
+func (c *apiClient) get(path string, result any) {
+	c.Helper()
+	body := c.want("GET "+path, 200, `.*`)[0]
+	if err := json.Unmarshal([]byte(body), result); err != nil {
+		c.Fatal(err)
+	}
+}
+
+func TestHTTPFollowerReportsDeadNodesAndALostQuorum(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 3)
+	survivor := cluster.Followers()[0]
+	c := newAPIClient(t, survivor)
+	c.await("/nodes", `"quorum":true(.*"reachable":true,"version":"[^"]+","uptime_ms":\d+,"lag":\d+){3}`)
+
+	cluster.Nodes.Without(survivor)[0].Kill()
+	c.await("/health", `"ready":true,"quorum":true,"voters":3,"reachable_voters":2`)
+	c.want("GET /nodes", 200, `"reachable":false,"version":"[^"]+","uptime_ms":null,"lag":null`)
+
+	cluster.Nodes.Without(survivor)[1].Kill()
+	c.await("/health", `"ready":false,"reason":"[^"]*1 of 3[^"]*","quorum":false,"voters":3,"reachable_voters":1`)
+	c.want("GET /nodes", 200, `"quorum":false(.*"lag":null){3}`)
+}
+
+func TestHTTPSearchFindsEachMatchOnceInFewRequests(t *testing.T) {
+	t.Parallel()
+	const holders = 15_000
+	n := testserver.Start(t)
+	conn := n.Dial()
+	conn.MustDo("SEM.CREATE", "s", holders)
+
+	// The matches are few and far apart, and then more in a row than fit into a response.
+	var want []string
+	for first := 0; first < holders; first += 500 {
+		for i := first; i < first+500; i++ {
+			group := "hay"
+			if i%5000 == 4999 || i/300 == 40 {
+				group = "needle"
+				want = append(want, fmt.Sprint(i))
+			}
+			conn.MustSend("SEM.ACQUIRE", "s", "HOLDER", i, "GROUP", group, "PERSIST")
+		}
+		for range 500 {
+			conn.MustReceive()
+		}
+	}
+
+	c := newAPIClient(t, n)
+	var got []string
+	requests := 0
+	for cursor := "0"; cursor != ""; requests++ {
+		var page struct {
+			Holders    []struct{ Holder string }
+			NextCursor string `json:"next_cursor"`
+		}
+		c.get("/semaphores/s/holders?match=*eed*&count=200&cursor="+cursor, &page)
+		if len(page.Holders) > 200 {
+			t.Errorf("got %d rows, want at most 200", len(page.Holders))
+		}
+		for _, row := range page.Holders {
+			got = append(got, row.Holder)
+		}
+		cursor = page.NextCursor
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if requests < 2 || requests > 10 {
+		t.Errorf("the search took %d requests, want 2 to 10", requests)
+	}
+}
+
+func TestHTTPWhoAmIHasTheGrafanaURL(t *testing.T) {
+	t.Parallel()
+	c := newAPIClient(t, testserver.Start(t, "--grafana-url", "https://grafana.example.com/d/semserver"))
+	c.want("GET /whoami", 200, `"grafana_url":"https://grafana.example.com/d/semserver"`)
+}
+
+func TestHTTPEveryNodeKnowsTheSameEvents(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 3, "--history-interval", "1s")
+	cluster.Nodes[0].Dial().MustDo("SEM.CREATE", "s", 2)
+	cluster.Nodes[1].Dial().MustDo("SEM.RESIZE", "s", 3, "MAXHOLD", 3_600_000)
+	conn := cluster.Nodes[2].Dial()
+	conn.MustDo("SEM.GROUP", "s", "acme", "LIMIT", 1)
+	conn.Acquire("s", "HOLDER", "stuck", "LABEL", "nightly", "GROUP", "acme")
+	conn.MustDo("SEM.RELEASE", "s", "stuck", "FORCE")
+	conn.MustDo("SEM.PAUSE", "s", 600_000, "GROUP", "acme")
+	conn.Acquire("s", "HOLDER", "crashed", "LEASE", 1)
+
+	const events = `"events":\[` +
+		`.*"created","user":"default","changes":\[\{"setting":"capacity","from":-1,"to":2\}\]` +
+		`.*"resized".*"capacity","from":2,"to":3.*"max_hold_ms","from":-1,"to":3600000` +
+		`.*"group_changed","user":"default","group":"acme".*"limit","from":-1,"to":1` +
+		`.*"released","user":"default","group":"acme","holder":"stuck","label":"nightly"` +
+		`.*"paused","user":"default","group":"acme","paused_ms":600000` +
+		`.*"expired","holder":"crashed".*"all_events":true`
+	var first string
+	for _, n := range cluster.Nodes {
+		c := newAPIClient(t, n)
+		c.await("/semaphores/s/history", `"recording":"on".*`+events)
+		got := c.want("GET /semaphores/s/history", 200, events)[0]
+		first = cmp.Or(first, got)
+		if got != first {
+			t.Errorf("node %v has %s, but another has %s", n, got, first)
+		}
+	}
+
+	// The history outlives both the semaphore and the quorum.
+	conn.MustDo("SEM.DELETE", "s")
+	c := newAPIClient(t, cluster.Nodes[0])
+	c.await("/semaphores/s/history", `"deleted"`)
+	cluster.Nodes[1:].Kill()
+	c.want("GET /semaphores/s/history", 200, `"capacity":3,.*"deleted","user":"default"`)
+}
+
+func TestHTTPSamplingWritesNothingToTheLog(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t, "--history-interval", "1s")
+	n.Dial().MustDo("SEM.CREATE", "s", 2)
+	before := n.MustRaft().Applied
+
+	newAPIClient(t, n).await("/semaphores/s/history", `"grants_per_second":0`)
+	if after := n.MustRaft().Applied; after != before {
+		t.Errorf("the log has grown from %d to %d entries", before, after)
+	}
+}
+
+func TestHTTPRedisModeInfersWhatAnotherServerHasDone(t *testing.T) {
+	t.Parallel()
+	redis := redisd.Run(t)
+	c := newAPIClient(t, testserver.StartRedisMode(t, redis.URL(), "--history-interval", "1s"))
+	other := testserver.StartRedisMode(t, redis.URL()).Dial()
+	other.MustDo("SEM.CREATE", "s", 2)
+	c.await("/semaphores/s/history", `"recording":"on"`)
+
+	other.MustDo("SEM.RESIZE", "s", 3)
+	other.Acquire("s", "LEASE", 1)
+	c.await("/semaphores/s/history", `"resized","changes":\[\{"setting":"capacity","from":2,"to":3`)
+	c.await("/semaphores/s/history", `"expired"`)
+	c.want("GET /semaphores/s/history", 200, `"all_events":false`)
+
+	redis.Kill()
+	c.await("/health", `"ready":false,"reason":"`)
+}

@@ -1,0 +1,193 @@
+//go:build openai
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/client"
+	balancer "github.com/semserver/semserver/internal/testing/proxy"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
+)
+
+// model is a stub of an OpenAI-compatible server that counts its concurrent requests. A request stops counting when its caller
+// announces that it hangs up, because a server learns of that only some time after the proxy has released the permit.
+type model struct {
+	t    *testing.T
+	gate chan struct{} // the request "gated" ends only after its caller has reported the first chunk
+
+	mu        sync.Mutex
+	running   map[string]string // the slot of each request
+	left      map[string]bool   // requests whose callers hang up
+	tokens    map[string]int64  // the latest token of each slot
+	peak      int
+	completed int
+}
+
+func (m *model) handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST /v1/chat/completions", m.complete)
+	mux.HandleFunc("POST /first-chunk", func(http.ResponseWriter, *http.Request) { close(m.gate) })
+	mux.HandleFunc("POST /leave/{id}", func(_ http.ResponseWriter, r *http.Request) { m.leave(r.PathValue("id")) })
+	return mux
+}
+
+func (m *model) complete(w http.ResponseWriter, r *http.Request) {
+	var request struct{ User string }
+	if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
+		return // the caller has left
+	}
+	id := request.User
+	m.enter(id, r.Header)
+	defer m.leave(id)
+
+	w.Header().Set("Content-Type", "text/event-stream")
+	for i := 0; i < 10 || id == "endless"; i++ {
+		fmt.Fprint(w, `data: {"object":"chat.completion.chunk","choices":[{"index":0,"delta":{"content":"x"}}]}`+"\n\n")
+		w.(http.Flusher).Flush()
+		if id == "gated" {
+			<-m.gate
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-r.Context().Done():
+			return
+		}
+	}
+
+	// The client may hang up as soon as it has read [DONE].
+	m.leave(id)
+	m.mu.Lock()
+	m.completed++
+	m.mu.Unlock()
+	fmt.Fprint(w, "data: [DONE]\n\n")
+}
+
+func (m *model) enter(id string, header http.Header) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.left[id] {
+		return
+	}
+
+	slot := header.Get("Sem-Slot")
+	for other, otherSlot := range m.running {
+		if otherSlot == slot {
+			m.t.Errorf("requests %s and %s share slot %q", id, other, slot)
+		}
+	}
+	token, _ := strconv.ParseInt(header.Get("Sem-Token"), 10, 64)
+	if token <= m.tokens[slot] {
+		m.t.Errorf("slot %s has token %d after %d", slot, token, m.tokens[slot])
+	}
+
+	m.tokens[slot] = token
+	m.running[id] = slot
+	m.peak = max(m.peak, len(m.running))
+}
+
+func (m *model) leave(id string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.left[id] = true
+	delete(m.running, id)
+}
+
+// awaitProgress waits until 30 more requests have completed.
+func (m *model) awaitProgress() {
+	m.t.Helper()
+	completed := func() int {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		return m.completed
+	}
+	goal := completed() + 30
+	testutil.Until(m.t, "more requests complete", func() bool { return completed() >= goal })
+}
+
+func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
+	const (
+		capacity = 6
+		lease    = 10 * time.Second
+	)
+	m := &model{t: t, gate: make(chan struct{}), running: map[string]string{}, left: map[string]bool{}, tokens: map[string]int64{}}
+	upstream := httptest.NewServer(m.handler())
+	t.Cleanup(upstream.Close)
+
+	// The proxies know one address, behind which there are three nodes.
+	cluster := testserver.StartCluster(t, 3)
+	front, err := balancer.Start(cluster.Addrs()...)
+	check(t, err)
+	t.Cleanup(func() { front.Close() })
+
+	var replicas []*replica
+	args := []string{"testdata/openai/callers.py", upstream.URL}
+	for range 4 {
+		r := startReplica(t, front.Addr, upstream.URL,
+			"--sem", "llm", "--capacity", fmt.Sprint(capacity), "--group-header", "X-Tenant", "--lease", lease.String())
+		replicas = append(replicas, r)
+		args = append(args, r.url())
+	}
+
+	// This request makes sure that the proxy which is killed holds a permit.
+	victim := replicas[len(replicas)-1]
+	endless, err := http.Post(victim.url()+"/v1/chat/completions", "application/json", strings.NewReader(`{"user": "endless"}`))
+	check(t, err)
+	defer endless.Body.Close()
+
+	var output testutil.LogBuffer
+	callers := exec.CommandContext(t.Context(), "python", args...)
+	callers.Stdout = &output
+	callers.Stderr = &output
+	stop, err := callers.StdinPipe()
+	check(t, err)
+	check(t, callers.Start())
+	defer func() { t.Logf("callers:\n%s", &output) }()
+
+	m.awaitProgress()
+	cluster.Leader().Kill()
+	m.awaitProgress()
+	victim.Kill()
+	killedAt := time.Now()
+	m.awaitProgress()
+	check(t, stop.Close())
+	check(t, callers.Wait())
+
+	// The other proxies release everything. What the killed one holds expires within one lease.
+	c, err := client.New(client.Config{Addrs: []string{front.Addr}})
+	check(t, err)
+	defer c.Close()
+	testutil.Await(t, func() error {
+		for holder, err := range c.Holders(t.Context(), "llm") {
+			check(t, err)
+			if !strings.Contains(holder.Holder, fmt.Sprintf("-%d-", victim.Pid())) || holder.Remaining > lease {
+				return fmt.Errorf("still held: %+v", holder)
+			}
+		}
+		return nil
+	})
+	await(t, cluster.Leader(), "in_use", 0)
+	t.Logf("nothing is held %v after the kill, with a lease of %v", time.Since(killedAt).Round(time.Millisecond), lease)
+	await(t, cluster.Leader(), "waiters", 0)
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.peak != capacity {
+		t.Errorf("the peak is %d, want %d", m.peak, capacity)
+	}
+	for _, r := range replicas {
+		if strings.Contains(r.Log(), "lost its permit") || strings.Contains(r.Log(), `"level":"ERROR"`) {
+			t.Errorf("a proxy has logged:\n%s", r.Log())
+		}
+	}
+}

@@ -1,0 +1,174 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
+)
+
+// post opens a connection and sends a request of a tenant. It does not wait for the response.
+func post(t *testing.T, addr, tenant, body string) net.Conn {
+	conn, err := net.Dial("tcp", addr)
+	check(t, err)
+	t.Cleanup(func() { conn.Close() })
+
+	_, err = fmt.Fprintf(conn, "POST /v1/chat/completions HTTP/1.1\r\nHost: llm\r\nX-Tenant: %s\r\n"+
+		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", tenant, len(body), body)
+	check(t, err)
+	return conn
+}
+
+func TestProxyThousandsWaitOnOneConnection(t *testing.T) {
+	const (
+		waiters   = 5000
+		maxMemory = 200_000_000
+	)
+	for _, bodyBytes := range []int{2 << 10, 32 << 10} {
+		t.Run(fmt.Sprint("bodies of ", bodyBytes), func(t *testing.T) {
+			// Each request stays in the upstream until the test takes its tenant's name.
+			arrivals := make(chan string)
+			upstream := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				io.Copy(io.Discard, r.Body)
+				select {
+				case arrivals <- r.Header.Get("X-Tenant"):
+				case <-r.Context().Done():
+				}
+			}))
+			t.Cleanup(upstream.Close)
+			node := testserver.Config{NoRace: true}.Start(t)
+			node.Dial().Want("OK", "SEM.CREATE", "llm", 2)
+			proxy := startReplica(t, node.Addr, upstream.URL, "--sem", "llm", "--group-header", "X-Tenant", "--wait", "10m")
+
+			body := strings.Repeat("x", bodyBytes)
+			for range 2 + waiters {
+				post(t, proxy.addr, "batch", body)
+			}
+			await(t, node, "waiters", waiters)
+			post(t, proxy.addr, "quiet", body)
+			await(t, node, "waiters", waiters+1)
+
+			clients := fmt.Sprint(node.Dial().MustDo("CLIENT", "LIST"))
+			if n := strings.Count(clients, "name=semctl-proxy"); n != 1 {
+				t.Errorf("the proxy has %d connections to semserver, want 1", n)
+			}
+			peak, err := proxy.PeakResident()
+			check(t, err)
+			t.Logf("the proxy takes %d MB", peak/1e6)
+			if peak > maxMemory {
+				t.Errorf("the proxy takes %d bytes, want at most %d", peak, maxMemory)
+			}
+
+			// End one of the two running requests. Its permit goes to the quiet tenant.
+			<-arrivals
+			await(t, node, "waiters", waiters)
+			if holders := fmt.Sprint(node.Dial().MustDo("SEM.HOLDERS", "llm")); !strings.Contains(holders, "quiet") {
+				t.Errorf("the quiet tenant did not get the next permit: %s", holders)
+			}
+		})
+	}
+}
+
+func TestProxyFlagsReachTheRequest(t *testing.T) {
+	node := testserver.Start(t)
+	node.Dial().Want("OK", "SEM.CREATE", "llm", 0)
+
+	// The semaphore grants nothing, so the requests stay in the queue and never reach an upstream.
+	flags := []string{"--sem", "llm", "--wait", "10m"}
+	plain := startReplica(t, node.Addr, "http://127.0.0.1:1", flags...)
+	labeled := startReplica(t, node.Addr, "http://127.0.0.1:1", append(flags, "--label", "nightly", "--group", "batch")...)
+	post(t, plain.addr, "", "")
+	post(t, labeled.addr, "", "")
+	await(t, node, "waiters", 2)
+
+	waiters := fmt.Sprint(node.Dial().MustDo("SEM.WAITERS", "llm"))
+	for _, want := range []string{"POST from 127.0.0.1", "nightly batch"} {
+		if !strings.Contains(waiters, want) {
+			t.Errorf("the waiters lack %q: %s", want, waiters)
+		}
+	}
+}
+
+func TestProxySIGTERMLetsAStreamFinish(t *testing.T) {
+	finish := make(chan struct{})
+	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.(http.Flusher).Flush()
+		select {
+		case <-finish:
+			fmt.Fprint(w, "done")
+		case <-r.Context().Done():
+		}
+	}))
+	t.Cleanup(upstream.Close)
+	node := testserver.Start(t)
+	proxy := startReplica(t, node.Addr, upstream.URL, "--sem", "llm", "--capacity", "1", "--lease", "10m", "--drain-timeout", "10m")
+	resp, err := http.Get(proxy.url())
+	check(t, err)
+	defer resp.Body.Close()
+
+	proxy.Signal(syscall.SIGTERM)
+	testutil.Until(t, "the proxy drains", func() bool { return strings.Contains(proxy.Log(), "draining") })
+	close(finish)
+
+	body, err := io.ReadAll(resp.Body)
+	if err != nil || string(body) != "done" {
+		t.Errorf("got %q (error: %v), want the whole stream", body, err)
+	}
+	check(t, proxy.AwaitExit())
+	await(t, node, "releases", 1)
+}
+
+func TestProxyBlockedLogKeepsNoPermit(t *testing.T) {
+	// Fill a pipe that nobody reads. The proxy's first log line then blocks.
+	unread, log, err := os.Pipe()
+	check(t, err)
+	defer unread.Close()
+	defer log.Close()
+	check(t, log.SetWriteDeadline(time.Now().Add(500*time.Millisecond)))
+	log.Write(make([]byte, 1<<20))
+
+	// The log cannot tell the port, so choose one.
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	addr := listener.Addr().String()
+	listener.Close()
+
+	node := testserver.Start(t)
+	cmd := exec.CommandContext(t.Context(), testserver.Build(t, "cmd/semctl"), "proxy", "--addr", node.Addr,
+		"--listen", addr, "--upstream", "http://127.0.0.1:1", "--sem", "llm", "--capacity", "1")
+	cmd.Stderr = log
+	check(t, cmd.Start())
+	t.Cleanup(func() { cmd.Wait() })
+
+	caller := &http.Client{Timeout: testutil.Timeout}
+	testutil.Until(t, "the proxy answers 502, which it also logs", func() bool {
+		resp, err := caller.Get("http://" + addr)
+		if err != nil {
+			return false
+		}
+		resp.Body.Close()
+		return resp.StatusCode == http.StatusBadGateway
+	})
+	await(t, node, "releases", 1)
+}
+
+func TestProxyMistakesOfTheOperatorAreLogged(t *testing.T) {
+	node := testserver.StartRedisMode(t, redisd.Run(t).URL())
+	proxy := startReplica(t, node.Addr, "http://127.0.0.1:1",
+		"--sem", "llm", "--capacity", "1", "--permits", "2", "--group-header", "X-Tenant")
+	testutil.Until(t, "the proxy reports the groups", func() bool { return strings.Contains(proxy.Log(), "has no groups") })
+
+	post(t, proxy.addr, "", "")
+	testutil.Until(t, "the proxy reports the permits", func() bool { return strings.Contains(proxy.Log(), "check --permits") })
+}

@@ -1,0 +1,104 @@
+package e2e
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	semserver "github.com/semserver/semserver/server"
+)
+
+const examples = "../../examples/"
+
+// TestSemctlExampleCommandLines runs every "semctl run" in the examples, with "true" as the job.
+func TestSemctlExampleCommandLines(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	pattern := regexp.MustCompile(`(semctl run --.*?)(\s-- |\s>)`)
+	for _, file := range []string{"cron/crontab", "systemd/report.service", "ci/github.yaml", "ci/gitlab.yaml", "kubernetes/cache-loader.yaml"} {
+		text := strings.ReplaceAll(string(must(os.ReadFile(examples+file))), "\\\n", " ")
+		text = strings.ReplaceAll(text, "$(cat /etc/machine-id)", "host-1")
+		matches := pattern.FindAllStringSubmatch(strings.Join(strings.Fields(text), " "), -1)
+		if len(matches) == 0 {
+			t.Errorf("%s does not call semctl run", file)
+		}
+		for _, m := range matches {
+			line := m[1]
+			if !strings.Contains(line, "--keep") {
+				line += " -- true"
+			}
+			command(t, s.Addr, line).start().wantExit(0)
+		}
+	}
+}
+
+func TestSemctlExampleManifestsAreValidYAML(t *testing.T) {
+	for _, file := range must(filepath.Glob(examples + "*/*.yaml")) {
+		var err error
+		for d := yaml.NewDecoder(bytes.NewReader(must(os.ReadFile(file)))); err == nil; {
+			err = d.Decode(new(map[string]any))
+		}
+		if err != io.EOF {
+			t.Errorf("%s: %v", file, err)
+		}
+	}
+}
+
+func TestSemctlExampleUsers(t *testing.T) {
+	t.Parallel()
+	example, err := os.ReadFile(examples + "users.acl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := semserver.OpenUsers(examples + "users.acl"); err == nil {
+		t.Error("the example works unchanged, so someone will deploy its passwords")
+	}
+
+	file := filepath.Join(t.TempDir(), "users.acl")
+	users := strings.ReplaceAll(string(example), "#HASH", fmt.Sprintf("#%x", sha256.Sum256([]byte("secret"))))
+	if err := os.WriteFile(file, []byte(users), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	s := startEmpty(t, "--acl-file", file)
+	for _, tc := range []struct {
+		user, args string
+		status     int
+		output     string
+	}{
+		{"operator", "create other 1", 0, ""},
+		{"loader", "run --sem cache-1 --capacity 2 -- echo working", 0, `\Aworking\n\z`},
+		{"loader", "run --sem other -- true", 1, "NOPERM"},
+		{"loader", "list --json", 0, `\A.*"cache-1".*\n\z`},
+		{"loader", "resize cache-1 5", 1, "NOPERM"},
+		{"monitor", "list", 0, "other"},
+		{"monitor", "node list", 0, "leader"},
+		{"monitor", "acquire other", 1, "NOPERM"},
+		{"operator", "bench -n 100 -c 2", 0, ""},
+	} {
+		p := command(t, s.Addr, "env SEMSERVER_PASSWORD=secret semctl --user $0 "+tc.args, tc.user)
+		p.start().wantExit(tc.status).awaitOutput(tc.output)
+	}
+}
+
+// TestSemctlMinimalPermissions checks the ACL rule that docs/reference/semctl.md gives for "semctl run".
+func TestSemctlMinimalPermissions(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "users.acl")
+	const users = "user default on nopass ~* +@all\nuser job on >secret ~jobs +sem.acquire +sem.renew +sem.release +sem.cancel\n"
+	if err := os.WriteFile(file, []byte(users), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := start(t, "--acl-file", file)
+	s.do("SEM.ACQUIRE", "jobs", "LEASE", 3000)
+	p := command(t, s.Addr, "env SEMSERVER_PASSWORD=secret semctl run --user job --sem jobs --holder w -- echo working")
+	p.start().wantExit(0).awaitOutput(`\Aworking\n\z`)
+}

@@ -1,0 +1,126 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/testing/proxy"
+	"github.com/semserver/semserver/internal/testing/redisd"
+)
+
+func startRedisMode(t *testing.T) *server {
+	config := serverConfig()
+	config.Redis = redisd.Run(t).URL()
+	return &server{Node: config.Start(t), t: t}
+}
+
+// output runs semctl, which must succeed, and returns what it has printed.
+func output(t *testing.T, addr, args string) string {
+	t.Helper()
+	return command(t, addr, "semctl "+args).start().wantExit(0).output.String()
+}
+
+// applyFile starts "semctl apply" with a file on stdin.
+func applyFile(t *testing.T, addr, file string) *shellCommand {
+	p := command(t, addr, "semctl apply -f -")
+	p.Stdin = strings.NewReader(file)
+	return p.start()
+}
+
+// TestSemctlMoveFromRedisModeToACluster runs the script in the documentation.
+func TestSemctlMoveFromRedisModeToACluster(t *testing.T) {
+	t.Parallel()
+	page := must(os.ReadFile("../../docs/guides/settings-file.md"))
+	script := regexp.MustCompile("(?s)```sh\n( *set -e.*?)```").FindSubmatch(page)[1]
+
+	old := startRedisMode(t)
+	cluster := serverConfig().StartCluster(t, 3)
+	balancer := must(proxy.Start(cluster.Addrs()...))
+	t.Cleanup(func() { balancer.Close() })
+
+	output(t, old.Addr, "create jobs 1 --lease 1m --max-lease 1h --quarantine 5s --max-waiters 9 --rate 950/1m --rate-burst 50 --budget 2000/1h")
+	redisMode := old.Dial()
+	redisMode.Want("OK", "SEM.CREATE", "ahead \xff", 2, "MINTOKEN", time.Now().AddDate(10, 0, 0).UnixMicro())
+	highest := redisMode.Acquire("ahead \xff", "HOLDER", "h")
+	redisMode.MustDo("SEM.RELEASE", "ahead \xff", "h")
+	redisMode.Acquire("implicit", "HOLDER", "h", "CAPACITY", 3)
+	redisMode.MustDo("SEM.RELEASE", "implicit", "h")
+	redisMode.Acquire("jobs", "HOLDER", "h", "LEASE", time.Hour.Milliseconds())
+	deleted := redisMode.Acquire("deleted", "CAPACITY", 1)
+	redisMode.Want(int64(1), "SEM.DELETE", "deleted", "FORCE")
+
+	move := command(t, "", `env OLD="$1" NEW="$2" sh -c "$0"`, string(script), old.Addr, balancer.Addr).start()
+	move.awaitOutput("jobs is not drained")
+	if got := output(t, balancer.Addr, "list"); got != "no semaphores\n" {
+		t.Fatalf("the cluster has semaphores while a permit is held in Redis:\n%s", got)
+	}
+	redisMode.Want(int64(1), "SEM.RELEASE", "jobs", "h")
+	move.wantExit(0).awaitOutput("3 created")
+
+	const export = "export --no-min-token"
+	if got, want := output(t, balancer.Addr, export), output(t, old.Addr, export); got != want {
+		t.Errorf("the cluster has:\n%s\nRedis has:\n%s", got, want)
+	}
+
+	// Any one entry covers the tokens that Redis's clock has given to a semaphore that is gone.
+	file := string(must(os.ReadFile(filepath.Join(move.Dir, "semaphores.yaml"))))
+	floors := regexp.MustCompile(`min-token: (\d+)`).FindAllStringSubmatch(file, -1)
+	if len(floors) != 3 {
+		t.Errorf("got %d floors, want one for each of 3 semaphores:\n%s", len(floors), file)
+	}
+	for _, match := range floors {
+		if floor := must(strconv.ParseInt(match[1], 10, 64)); floor < deleted.Token {
+			t.Errorf("the floor %d is below the token %d of a deleted semaphore:\n%s", floor, deleted.Token, file)
+		}
+	}
+	applyFile(t, balancer.Addr, file).wantExit(0).awaitOutput(`\Asemctl: 0 created, 0 updated, 3 unchanged\n\z`)
+
+	// The floor outlasts the semaphore that has brought it, and the leader.
+	cluster.Leader().Dial().Want(int64(1), "SEM.DELETE", "ahead \xff")
+	cluster.Leader().Kill()
+	c := cluster.Leader().Dial()
+	for _, name := range []string{"ahead \xff", "jobs", "implicit", "deleted"} {
+		if got := c.Acquire(name, "CAPACITY", 3).Token; got <= highest.Token {
+			t.Errorf("%q has the token %d in the cluster, after %d in Redis", name, got, highest.Token)
+		}
+	}
+}
+
+func TestSemctlApplyInRedisMode(t *testing.T) {
+	t.Parallel()
+	s := startRedisMode(t)
+	const first = "semaphores:\n  - name: a\n    capacity: 1\n"
+	for unsupported, want := range map[string]string{
+		"  - {name: b, capacity: 100001}":                                   `line 4: semaphore "b": .*100000 in Redis mode`,
+		"  - {name: b, capacity: 1, group-limit: 1}":                        `line 4: .*GROUPLIMIT is only available in cluster mode`,
+		"  - name: b\n    capacity: 1\n    groups: [{name: g, limit: 1}]\n": `line 6: .*SEM.GROUP is only available in cluster mode`,
+	} {
+		applyFile(t, s.Addr, first+unsupported).wantExit(1).awaitOutput(want + ".*nothing was changed")
+	}
+	if got := output(t, s.Addr, "list"); got != "no semaphores\n" {
+		t.Fatalf("a rejected file has created:\n%s", got)
+	}
+
+	const settings = "    lease: 1s\n    max-lease: 2s\n    max-hold: 3s\n    quarantine: 4s\n    idle: 5h\n" +
+		"    max-waiters: 6\n    rate: 7/1s\n    budget: 8/1s\n"
+	for _, file := range []string{first, first + settings, first} {
+		applyFile(t, s.Addr, file).wantExit(0)
+		if got := output(t, s.Addr, "export --no-min-token"); got != file {
+			t.Errorf("applied:\n%s\nexported:\n%s", file, got)
+		}
+	}
+}
+
+func TestSemctlApplyThatStopsHalfwayPrintsWhatItHasChanged(t *testing.T) {
+	t.Parallel()
+	s := start(t, "--max-semaphores", "1")
+	const file = "semaphores:\n- {name: b, capacity: 1}\n- {name: jobs, capacity: 5}"
+
+	applyFile(t, s.Addr, file).wantExit(1).awaitOutput(`\Aupdate jobs\n  capacity: 1 -> 5\n` +
+		`semctl: stdin: line 2: semaphore "b": ERR .*--max-semaphores is 1; only the printed changes were made`)
+}

@@ -1,0 +1,131 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testing/terminal"
+)
+
+// shell opens an interactive bash whose prompt shows the last exit status.
+func (s *server) shell() *terminal.Terminal {
+	term := terminal.New(s.t, environment(s.t, s.Addr))
+	term.Start(80, 24, `HISTFILE= PS1='[$?] ' exec bash --norc -i`)
+	term.Await("[0]")
+	return term
+}
+
+// foreground resumes the stopped semctl. It waits until bash has left its line editor, in whose terminal mode
+// Enter would not end a line for the job.
+func foreground(term *terminal.Terminal) {
+	term.Enter("fg")
+	term.Await("fg\nsemctl run")
+}
+
+func TestSemctlStatusLineIsErasedWhenJobStarts(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	release := s.occupy()
+	term := s.shell()
+	term.Enter("semctl run --sem jobs -- true &")
+	term.Await("position 1 of 1")
+	term.Enter("semctl run --sem jobs -- echo working")
+	term.Await("position 2 of 2", "…")
+	release()
+	// In the background, semctl prints whole lines and erases nothing.
+	if screen := term.Await("\nworking", "position 1 of 1"); strings.Contains(screen, "position 2 of 2") {
+		t.Errorf("the status line is still visible:\n%s", screen)
+	}
+}
+
+func TestSemctlJobControl(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	term := s.shell()
+	term.Enter(`semctl run --sem jobs --lease 1h -- sh -c 'trap "exit 4" INT; while read a; do echo got $a; done'`)
+	s.await("in_use", 1)
+	term.Enter("x")
+	term.Await("got x")
+	term.Press("C-z")
+	term.Await("Stopped")
+	foreground(term)
+	term.Enter("y")
+	term.Await("got y")
+	term.Press("C-c")
+	term.Await("[4]")
+	s.wantIdle()
+}
+
+func TestSemctlBackgroundJobStopsWhenItReads(t *testing.T) {
+	t.Parallel()
+	term := start(t).shell()
+	term.Enter("set -b; semctl run --sem jobs --lease 1h -- sh -c 'read a; exit $a' &")
+	term.Await("Stopped")
+	foreground(term)
+	term.Enter("5")
+	term.Await("[5]")
+}
+
+func TestSemctlJobPromptsWhileStdinIsRedirected(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	term := s.shell()
+	term.Enter("semctl run --sem jobs -- sh -c 'read a </dev/tty; exit $a' </dev/null")
+	s.await("in_use", 1)
+	term.Enter("5")
+	term.Await("[5]")
+}
+
+func TestSemctlTerminalIsRestoredIfJobCannotStart(t *testing.T) {
+	t.Parallel()
+	term := start(t).shell()
+	term.Enter("cd " + t.TempDir() + "; touch empty; chmod +x empty; sh -c 'semctl run --sem jobs ./empty; read a; exit $a'")
+	term.Await("exec format error")
+	term.Enter("5")
+	term.Await("[5]")
+}
+
+func TestSemctlConfirmationPrompt(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	for _, tc := range []struct{ keys, want string }{{"Enter", "[64]"}, {"C-c", "[130]"}, {"y Enter", "deleted"}} {
+		term := s.shell()
+		term.Enter("semctl delete jobs")
+		term.Await("Really delete jobs (0 of 1 permits held, 0 waiting)? [y/N]")
+		term.Press(strings.Fields(tc.keys)...)
+		term.Await(tc.want)
+	}
+}
+
+func TestSemctlOutageIsReportedWhileRetrying(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	s.Kill()
+	term := s.shell()
+	term.Enter("semctl list --timeout 1m")
+	term.Await("retrying for up to 1m")
+	s.Start()
+	term.Await("CAPACITY")
+}
+
+func TestSemctlTop(t *testing.T) {
+	t.Parallel()
+	s := start(t, "--node-id", "alpha")
+	s.occupy()
+	term := s.shell()
+	term.Enter("semctl top --interval 100ms")
+	term.Await("alpha leader", "1/1")
+
+	s.Kill()
+	term.Await("last update", "1/1")
+	s.Start()
+	s.do("SEM.CREATE", "later", 1)
+	term.Await("later")
+
+	term.Press("Enter")
+	term.Await("other")
+	term.Press("x", "y")
+	term.Await("no holders or waiters")
+	term.Press("q")
+	term.Await("100ms\n[0]")
+}

@@ -1,0 +1,105 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
+)
+
+func TestServerEnforcesItsLimits(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t, "--max-waiters", "1", "--max-semaphores", "2", "--max-wait", "50s", "--max-lease", "40s",
+		"--default-lease", "7s", "--default-idle", "1h", "--max-clients", "4", "--default-capacity", "api:*=2")
+	a, b, c := n.Dial(), n.Dial(), n.Dial()
+	a.Want("OK", "SEM.CREATE", "pool", 1)
+
+	if g := a.Acquire("pool", "HOLDER", "a"); g.Leased > 7000 {
+		t.Errorf("default lease: got %d, want 7000", g.Leased)
+	}
+	refuse := func(code string, args ...any) {
+		t.Helper()
+		a.MustSend(args...)
+		a.WantError(code)
+	}
+	refuse("ERR", "SEM.ACQUIRE", "pool", "LEASE", 40001)
+	refuse("ERR", "SEM.RENEW", "pool", "a", "LEASE", 40001)
+	refuse("ERR", "SEM.RESIZE", "pool", 1, "LEASE", 40001)
+	refuse("ERR", "SEM.ACQUIRE", "pool", "HOLDER", "a", "FRESH", "PERSIST")
+	refuse("ERR", "SEM.RENEW", "pool", "a", "PERSIST")
+	a.Want("OK", "MULTI")
+	refuse("ERR", "SEM.RENEW", "pool", "a", "PERSIST")
+	refuse("EXECABORT", "EXEC")
+	refuse("ERR", "SEM.ACQUIRE", "pool", "WAIT", 50001)
+
+	b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 50000)
+	a.AwaitWaiters("pool", 1)
+	refuse("QUEUEFULL", "SEM.ACQUIRE", "pool", "HOLDER", "c", "WAIT", 50000)
+	if got := a.MustDo("SEM.ACQUIRE", "pool", "HOLDER", "c"); got != nil {
+		t.Errorf("without WAIT: got %v, want none", got)
+	}
+
+	a.Acquire("api:x", "HOLDER", "a")
+	if i := a.Info("api:x"); i["capacity"] != 2 || i["idle_ms"] != 3600000 {
+		t.Errorf("semaphore by rule: got %v, want capacity 2 and idle 3600000", i)
+	}
+	refuse("NOSEM", "SEM.ACQUIRE", "other")
+	refuse("ERR", "SEM.CREATE", "third", 1)
+	refuse("ERR", "SEM.ACQUIRE", "api:y")
+
+	c.Want("PONG", "PING")
+	n.Dial().Want("PONG", "PING")
+	n.Dial().WantError("MAXCLIENTS") // exceeds --max-clients
+}
+
+func TestServerChangedPasswordNeedsNoRestart(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "password")
+	write := func(password string) {
+		if err := os.WriteFile(file, []byte(password+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("old")
+	n := testserver.Start(t, "--password-file", file)
+	n.Dial().Want("OK", "AUTH", "old")
+	write("secret")
+	c := n.Dial()
+	testutil.Until(t, "the new password is accepted", func() bool {
+		reply, err := c.Do("AUTH", "secret")
+		return err == nil && reply == resptest.Simple("OK")
+	})
+	c.MustSend("AUTH", "old")
+	c.WantError("WRONGPASS")
+}
+
+func TestServerMaxMemoryRejectsNewHolders(t *testing.T) {
+	t.Parallel()
+	c := testserver.Start(t, "--max-memory", "64KiB").Dial()
+	c.Want("OK", "SEM.CREATE", "pool", 1000)
+
+	label := strings.Repeat("x", 1000)
+	acquire := func(i int) any { return c.MustDo("SEM.ACQUIRE", "pool", "HOLDER", i, "PERSIST", "LABEL", label) }
+	holders := 0
+	for holders < 100 && !resptest.IsError(acquire(holders), "OOM") {
+		holders++
+	}
+	if holders < 32 || holders > 65 {
+		t.Fatalf("got %d holders of 1,000 bytes in 64 KiB", holders)
+	}
+
+	info := fmt.Sprint(c.MustDo("INFO", "memory"))
+	if !regexp.MustCompile(`(?s)used_memory:6\d{4}\r.*maxmemory:65536\r`).MatchString(info) {
+		t.Errorf("got %q, want a full quota", info)
+	}
+
+	c.Acquire("pool", "HOLDER", 0, "PERSIST", "FRESH", "LABEL", label)
+	c.Want(1, "SEM.RELEASE", "pool", 0)
+	c.Acquire("pool", "HOLDER", "n", "LABEL", label)
+}

@@ -1,0 +1,135 @@
+package e2e
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
+)
+
+func hangUps() []func(c *resptest.Client) error {
+	return []func(c *resptest.Client) error{
+		func(c *resptest.Client) error { return c.Close() },
+		func(c *resptest.Client) error { return c.Reset() },
+		func(c *resptest.Client) error { return c.CloseWrite() },
+	}
+}
+
+func TestServerReleaseWakesExactlyOneInOrder(t *testing.T) {
+	t.Parallel()
+	const clients = 300
+	n := testserver.Start(t)
+	a := n.Dial()
+	a.Want("OK", "SEM.CREATE", "pool", 1)
+	last := a.Acquire("pool", "HOLDER", "a", "PERSIST")
+	queue := make([]*resptest.Client, clients)
+	for i := range queue {
+		queue[i] = n.Dial()
+		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
+		a.AwaitWaiters("pool", int64(i+1))
+	}
+
+	for i, w := range queue[:20] {
+		a.Want(1, "SEM.RELEASE", "pool", last.Holder)
+		g := w.Granted()
+		if g.Holder != fmt.Sprint("w", i) || g.Token <= last.Token {
+			t.Fatalf("after %+v: got %+v, want w%d with a larger token", last, g, i)
+		}
+		last = g
+	}
+	if err := a.CheckUsage("pool", 1, 0, clients-20); err != nil {
+		t.Fatal(err)
+	}
+	for i, w := range queue[20:] {
+		if !w.Silent(time.Millisecond) {
+			t.Fatalf("waiter %d got a reply too early", 20+i)
+		}
+	}
+}
+
+// Holder b has two requests: a stale one in the pipeline of a closed connection, and a retry that is waiting.
+func TestServerStaleRequestDoesNotSupersedeRetry(t *testing.T) {
+	t.Parallel()
+	withAndWithoutTLS(t, func(t *testing.T, dial func() *resptest.Client) {
+		a := dial()
+		a.Want("OK", "SEM.CREATE", "pool", 1)
+		for _, hangUp := range hangUps() {
+			a.Acquire("pool", "HOLDER", "a")
+			old := dial()
+			old.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "x", "WAIT", 600000)
+			old.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
+			a.AwaitWaiters("pool", 1)
+			b := dial()
+			b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
+			a.AwaitWaiters("pool", 2)
+
+			if err := hangUp(old); err != nil {
+				t.Fatal(err)
+			}
+
+			a.AwaitWaiters("pool", 1)
+			a.Want(1, "SEM.RELEASE", "pool", "a")
+			if g := b.Granted(); g.Holder != "b" {
+				t.Errorf("got %+v, want a grant for b", g)
+			}
+			a.Want(1, "SEM.RELEASE", "pool", "b")
+		}
+	})
+}
+
+// The backend may grant the permit before the server notices the disconnect. That grant must be revoked.
+//
+// This test is not parallel. A process that another test forks would keep the closed socket open until its exec.
+func TestServerHangUpJustBeforeTheRelease(t *testing.T) {
+	withAndWithoutTLS(t, func(t *testing.T, dial func() *resptest.Client) {
+		a := dial()
+		a.Want("OK", "SEM.CREATE", "pool", 1)
+		for round := range 300 {
+			a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
+			b := dial()
+			b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("b", round), "WAIT", 600000, "LEASE", 600000)
+			a.AwaitWaiters("pool", 1)
+			if err := hangUps()[round%3](b); err != nil {
+				t.Fatal(err)
+			}
+			a.Want(1, "SEM.RELEASE", "pool", "a")
+			testutil.Await(t, func() error { return a.CheckUsage("pool", 0, 1, 0) })
+		}
+	})
+}
+
+// The grant may or may not be delivered, but no permit is lost and no waiter remains.
+func TestServerHangUpRacesWithTheRelease(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t)
+	a, observer := n.Dial(), n.Dial()
+	a.Want("OK", "SEM.CREATE", "pool", 1)
+	kept := 0
+	for round := range 1000 {
+		holder := fmt.Sprint("b", round)
+		a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
+		b := n.Dial()
+		b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", 600000, "LEASE", 600000)
+		observer.AwaitWaiters("pool", 1)
+		closed := make(chan error)
+		go func() { closed <- hangUps()[round%2](b) }()
+		a.Want(1, "SEM.RELEASE", "pool", "a")
+		if err := <-closed; err != nil {
+			t.Fatal(err)
+		}
+		testutil.Await(t, func() error {
+			if i := observer.Info("pool"); i["waiters"] != 0 || i["in_use"]+i["available"] != 1 {
+				return fmt.Errorf("round %d: got %v, want no waiters and one permit", round, i)
+			}
+			return nil
+		})
+		if a.MustDo("SEM.RELEASE", "pool", holder) == int64(1) {
+			kept++
+		}
+		testutil.Await(t, func() error { return observer.CheckUsage("pool", 0, 1, 0) })
+	}
+	t.Logf("the grant was delivered in %d of 1000 rounds", kept)
+}

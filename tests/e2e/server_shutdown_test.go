@@ -1,0 +1,130 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
+)
+
+func TestServerGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
+	t.Parallel()
+	n := testserver.Config{}.New(t)
+	n.Start("--waiter-grace", "10ms")
+	a := n.Dial()
+	a.Want("OK", "SEM.CREATE", "pool", 2, "MAXHOLD", 900000)
+	began := time.Now()
+	kept := a.Acquire("pool", "HOLDER", "kept", "LEASE", 600000)
+	a.Acquire("pool", "HOLDER", "released")
+	a.Want(1, "SEM.RELEASE", "pool", "released")
+	second := a.Acquire("pool", "HOLDER", "second", "LEASE", 600000)
+	queue := make([]*resptest.Client, 20)
+	for i := range queue {
+		queue[i] = n.Dial()
+		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
+	}
+	a.AwaitWaiters("pool", int64(len(queue)))
+
+	n.Stop()
+	for _, w := range queue {
+		w.WantError("SHUTDOWN")
+		if _, err := w.Receive(resptest.Timeout); err != io.EOF {
+			t.Fatalf("after SHUTDOWN: got %v, want the connection closed", err)
+		}
+	}
+	if c, err := net.Dial("tcp", n.Addr); err == nil {
+		_ = c.Close()
+		t.Fatal("a stopped node accepts connections")
+	}
+
+	n.Start()
+	a = n.Dial()
+	a.AwaitWaiters("pool", 0) // no waiter reconnects
+	if err := a.CheckUsage("pool", 2, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []resptest.Grant{kept, second} {
+		got := a.Acquire("pool", "HOLDER", want.Holder)
+		if got.Token != want.Token || got.Slot != want.Slot || !got.Replayed {
+			t.Errorf("after the restart: got %+v, want %+v again", got, want)
+		}
+		if least := 600000 - time.Since(began).Milliseconds() - 1; got.Leased < least {
+			t.Errorf("lease after the restart: got %d ms, want at least %d", got.Leased, least)
+		}
+	}
+	a.Want(1, "SEM.RELEASE", "pool", "kept")
+	if g := a.Acquire("pool", "HOLDER", "later"); g.Token <= second.Token || g.Slot != kept.Slot {
+		t.Errorf("grant after the restart: got %+v, want a larger token than %d in slot %d", g, second.Token, kept.Slot)
+	}
+}
+
+func TestServerRestartKeepsQueuePositions(t *testing.T) {
+	t.Parallel()
+	n := testserver.Config{}.New(t)
+	n.Start("--waiter-grace", "1m")
+	admin := n.Dial()
+	admin.Want("OK", "SEM.CREATE", "pool", 0)
+	queue, names := make([]*resptest.Client, 5), make([]string, 5)
+	for i := range queue {
+		names[i] = fmt.Sprint("w", i)
+		queue[i] = n.Dial()
+		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
+		admin.AwaitQueue("pool", names[:i+1]...)
+	}
+
+	n.Stop()
+	for _, w := range queue {
+		w.WantError("SHUTDOWN")
+	}
+	n.Start()
+	admin = n.Dial()
+
+	for _, i := range []int{3, 1, 4, 0, 2} {
+		n.Dial().MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
+	}
+	admin.AwaitReconnects("pool")
+	admin.AwaitQueue("pool", names...)
+}
+
+func TestServerLeaseContinuesAfterACrash(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t)
+	a := n.Dial()
+	a.Want("OK", "SEM.CREATE", "pool", 1)
+	began := time.Now()
+	old := a.Acquire("pool", "HOLDER", "a", "LEASE", 1500)
+	n.Kill()
+
+	n.Start()
+	b := n.Dial()
+	g := b.Acquire("pool", "HOLDER", "b", "WAIT", 60000)
+	if took := time.Since(began); took < 1500*time.Millisecond {
+		t.Errorf("a lease of 1.5s expired after %v", took)
+	}
+	if g.Token <= old.Token {
+		t.Errorf("token: got %d, want more than %d", g.Token, old.Token)
+	}
+}
+
+func TestServerShutdownSignals(t *testing.T) {
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
+		t.Run(signal.String(), func(t *testing.T) {
+			t.Parallel()
+			n := testserver.Start(t)
+			w := n.Dial()
+			w.Want("OK", "SEM.CREATE", "pool", 0)
+			w.MustSend("SEM.ACQUIRE", "pool", "WAIT", 600000)
+			n.Dial().AwaitWaiters("pool", 1)
+
+			n.Signal(signal)
+
+			w.WantError("SHUTDOWN")
+			n.AwaitExit()
+		})
+	}
+}
