@@ -114,7 +114,7 @@ linters:
       # Package cluster owns the Raft log.
       - { linters: [forbidigo], path: '^cluster/', text: "may propose Raft entries" }
       # Commands write to standard output. So do the programs in these modules, and the fencing test, which prints a table.
-      - { linters: [forbidigo], path: '^(cmd|bench/etcd|tests/faults/fencing|tests/redisclients/go)/', text: "log, or return the error" }
+      - { linters: [forbidigo], path: '^(cmd|bench/etcd|tests/faults/fencing|tests/clients/redis/go)/', text: "log, or return the error" }
       # Long tables and scenarios are fine in tests.
       - { linters: [nestif], path: '_test\.go$' }
       # In tests, an ignored error fails a later assertion, and errors are compared exactly.

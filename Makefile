@@ -125,12 +125,12 @@ clients: test-clients test-sdk ## Test Redis clients and our libraries against o
 
 .PHONY: test-clients
 test-clients: redis ## Test only the Redis clients (ARGS='-only jedis')
-	$(GO) run ./tests/redisclients $(ARGS)
+	$(GO) run ./tests/clients/redis $(ARGS)
 
 # These tests mostly wait for leases and timeouts, so many run at once.
 .PHONY: test-sdk
 test-sdk: redis ## Test only our libraries (DRIVERS=go,python,asyncio,typescript,java MODES=one ARGS='-run Outage')
-	$(GO) -C tests/sdk test -tags sdk -parallel 16 -timeout 30m $(ARGS)
+	$(GO) -C tests/clients/sdk test -tags sdk -parallel 16 -timeout 30m $(ARGS)
 
 .PHONY: test-python
 test-python: build ## Lint and type-check the Python library, and test it on python3 and on 3.13 (ARGS='-k gevent')
@@ -148,7 +148,7 @@ test-java: build ## Lint and test the Java library
 
 .PHONY: clients-setup
 clients-setup: # Install and build the dependencies of the client tests
-	$(GO) run ./tests/redisclients -setup $(ARGS)
+	$(GO) run ./tests/clients/redis -setup $(ARGS)
 
 ##@ Test under faults and load
 
@@ -221,7 +221,7 @@ generate: ## Regenerate the codecs of the state machine from fsm/schema.go
 
 .PHONY: docs
 docs: ## Regenerate the reference pages
-	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/redisclients -run TestReference -update
+	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients/redis -run TestReference -update
 
 .PHONY: console
 console: internal/httpapi/console/node_modules ## Format the web console's source and rebuild its bundle

@@ -13,7 +13,7 @@ updates:
       - /examples/fencing
       - /tests/docs/testdata/go
       - /tests/faults/fencing
-      - /tests/redisclients/go
+      - /tests/clients/redis/go
       - /tools
     schedule: {interval: weekly}
     cooldown: {default-days: 7}
@@ -30,7 +30,7 @@ updates:
       - /internal/httpapi/console
       - /sdk/typescript
       - /tests/e2e/console
-      - /tests/redisclients/js
+      - /tests/clients/redis/js
     schedule: {interval: monthly}
     cooldown: {default-days: 7}
     groups:
@@ -46,8 +46,8 @@ updates:
       - /sdk/python
       - /tests/docs/testdata/python
       - /tests/e2e/testdata/openai
-      - /tests/redisclients/python
-      - /tests/sdk/python
+      - /tests/clients/redis/python
+      - /tests/clients/sdk/python
       - /tools/site
     schedule: {interval: monthly}
     cooldown: {default-days: 7}
@@ -59,7 +59,7 @@ updates:
       - /sdk/java
       - /bench/java
       - /tests/docs/testdata/java
-      - /tests/redisclients/jvm
+      - /tests/clients/redis/jvm
     schedule: {interval: monthly}
     cooldown: {default-days: 7}
     groups:
@@ -67,7 +67,7 @@ updates:
 
   - package-ecosystem: cargo
     directories:
-      - /tests/redisclients/redisrs
+      - /tests/clients/redis/redisrs
     schedule: {interval: monthly}
     cooldown: {default-days: 7}
     groups:

@@ -52,7 +52,7 @@ func markdownFiles(t *testing.T) []string {
 	var all []string
 	for _, path := range repositoryFiles(t) {
 		// The links in the fragments of docs/reference/clients.md are relative to that page.
-		fragment := strings.HasPrefix(path, "tests/redisclients/")
+		fragment := strings.HasPrefix(path, "tests/clients/redis/")
 		if strings.HasSuffix(path, ".md") && !fragment {
 			all = append(all, root+path)
 		}

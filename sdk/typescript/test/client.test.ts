@@ -1,4 +1,4 @@
-// What is particular to JavaScript. tests/sdk covers the behavior that all libraries share.
+// What is particular to JavaScript. tests/clients/sdk covers the behavior that all libraries share.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import dns from "node:dns";

@@ -28,7 +28,7 @@ import org.springframework.context.annotation.AnnotationConfigApplicationContext
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 
-/** Tests what is particular to Java. The behavior that all libraries share is tested in tests/sdk. */
+/** Tests what is particular to Java. The behavior that all libraries share is tested in tests/clients/sdk. */
 class SemserverTest extends TestWithServer {
     private DistributedSemaphore mutex;
 

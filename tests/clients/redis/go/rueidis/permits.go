@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+
+	"github.com/redis/rueidis"
+
+	"github.com/semserver/semserver/tests/clients/redis/go/scenario"
+)
+
+func acquire(ctx context.Context, client rueidis.Client, key, holder string) (*scenario.Grant, error) {
+	// doc: begin acquire
+	grant, err := client.Do(ctx, client.B().Arbitrary("SEM.ACQUIRE").Keys(key).
+		Args("HOLDER", holder, "CAPACITY", "8", "LEASE", "30000").Build()).ToArray()
+	if rueidis.IsRedisNil(err) {
+		return nil, nil // no permit is free
+	}
+	if err != nil {
+		return nil, err
+	}
+	token, _ := grant[1].AsInt64() // these fields are always integers
+	slot, _ := grant[2].AsInt64()
+	lease, _ := grant[3].AsInt64()
+	// doc: end
+	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
+}
+
+func acquireWaiting(ctx context.Context, client rueidis.Client, key, holder, wait string) (*scenario.Grant, error) {
+	// doc: begin wait
+	// Blocking uses a dedicated connection.
+	grant, err := client.Do(ctx, client.B().Arbitrary("SEM.ACQUIRE").Keys(key).
+		Args("HOLDER", holder, "CAPACITY", "8", "LEASE", "30000", "WAIT", wait).Blocking()).ToArray()
+	if rueidis.IsRedisNil(err) {
+		return nil, nil // the wait timed out
+	}
+	if err != nil {
+		return nil, err
+	}
+	token, _ := grant[1].AsInt64() // these fields are always integers
+	slot, _ := grant[2].AsInt64()
+	lease, _ := grant[3].AsInt64()
+	// doc: end
+	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
+}
+
+func renew(ctx context.Context, client rueidis.Client, key, holder, token string) (int64, error) {
+	// doc: begin renew
+	lease, err := client.Do(ctx, client.B().Arbitrary("SEM.RENEW").Keys(key).
+		Args(holder, "LEASE", "30000", "TOKEN", token).Build()).AsInt64()
+	// 0 means that the permit is lost and the job must stop.
+	// doc: end
+	return lease, err
+}
+
+func release(ctx context.Context, client rueidis.Client, key, holder string) (int64, error) {
+	// doc: begin release
+	released, err := client.Do(ctx, client.B().Arbitrary("SEM.RELEASE").Keys(key).Args(holder).Build()).AsInt64()
+	// 0 if it was no longer held
+	// doc: end
+	return released, err
+}
