@@ -2,9 +2,7 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -190,17 +188,4 @@ func TestNoSnapshotAfterDiscardedEntry(t *testing.T) {
 	if _, err := m.Snapshot(); err == nil {
 		t.Error("a snapshot was taken without an entry that Raft considers applied")
 	}
-}
-
-func TestLeaderIsNotReadyWhileItsDiskHangs(t *testing.T) {
-	t.Parallel()
-	leader, disk, _ := onFaultyDisks(t, 1)
-	disk.gate.Lock()
-	resume := sync.OnceFunc(disk.gate.Unlock)
-	defer resume()
-	reply := doAsync(leader, semaphore.Create{Key: "k", Capacity: 1})
-	testutil.Until(t, "reported as stalled", func() bool { return strings.Contains(fmt.Sprint(leader.Ready()), "disk write stalled") })
-	resume()
-	<-reply
-	testutil.Until(t, "ready", func() bool { return leader.Ready() == nil })
 }

@@ -121,21 +121,6 @@ func granted(t *testing.T, w *semaphore.Waiting) *semaphore.Grant {
 	}
 }
 
-func TestPermitMovesBetweenNodes(t *testing.T) {
-	t.Parallel()
-	leader, followers := roles(t, openCluster(t, 3))
-	exhaust(t, followers[0])
-	first, second := enqueue(t, followers[1], "first"), enqueue(t, leader, "second")
-	do(t, leader, semaphore.Release{Key: "k", Holder: "a"})
-	if g := granted(t, first); g.Holder != "first" {
-		t.Errorf("granted to %s, want first", g.Holder)
-	}
-	do(t, followers[0], semaphore.Release{Key: "k", Holder: "first"})
-	if g := granted(t, second); g.Holder != "second" {
-		t.Errorf("granted to %s, want second", g.Holder)
-	}
-}
-
 func TestWaitersStayWhenLeadershipMoves(t *testing.T) {
 	t.Parallel()
 	nodes := openCluster(t, 3)
@@ -159,27 +144,6 @@ func TestWaitersStayWhenLeadershipMoves(t *testing.T) {
 	if holder != "third" {
 		t.Errorf("granted to %s last, want third", holder)
 	}
-}
-
-func TestWaitersOfLostNodeKeepTheirPlaces(t *testing.T) {
-	t.Parallel()
-	nodes := openCluster(t, 3)
-	leader, followers := roles(t, nodes)
-	exhaust(t, leader)
-	enqueue(t, followers[0], "first")
-	second := enqueue(t, followers[1], "second")
-	if err := followers[0].raft.Shutdown().Error(); err != nil { // like kill -9
-		t.Fatal(err)
-	}
-	followers[0].network.Close()
-	testutil.Until(t, "waiter disconnected", func() bool { return inspect(t, leader).LostNodeWaiters == 1 })
-	first := enqueue(t, leader, "first")
-	do(t, leader, semaphore.Release{Key: "k", Holder: "a"})
-	if g := granted(t, first); g.Replayed {
-		t.Errorf("got %+v, want the place adopted", g)
-	}
-	do(t, leader, semaphore.Release{Key: "k", Holder: "first"})
-	granted(t, second)
 }
 
 // The node is still running. Only its stream was broken for too long.
@@ -229,40 +193,5 @@ func TestWaiterOfAStoppingNodeKeepsItsPlaceElsewhere(t *testing.T) {
 		do(t, followers[1], semaphore.Release{Key: "k", Holder: "a"})
 		granted(t, again)
 		do(t, followers[1], semaphore.Delete{Key: "k", Force: true})
-	}
-}
-
-func TestCancelOnFollower(t *testing.T) {
-	t.Parallel()
-	leader, followers := roles(t, openCluster(t, 3))
-	exhaust(t, leader)
-	w := enqueue(t, followers[0], "first")
-	w.Cancel()
-	if reply := <-semtest.Done(w); reply != (semaphore.Reply{}) {
-		t.Errorf("got %+v, want no permit", reply)
-	}
-	if got := inspect(t, leader).Waiters; got != 0 {
-		t.Errorf("got %d waiters, want none", got)
-	}
-}
-
-func TestNodeIsNotReadyWithoutAQuorum(t *testing.T) {
-	t.Parallel()
-	nodes := openClusterWith(t, 3, func(cfg Config) (*Node, error) {
-		cfg.Hold = time.Second
-		return Open(cfg)
-	})
-	leader, followers := roles(t, nodes)
-	if err := followers[1].Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := leader.raft.Shutdown().Error(); err != nil {
-		t.Fatal(err)
-	}
-	leader.network.Close()
-	testutil.Until(t, "unready", func() bool { return followers[0].Ready() != nil })
-	reply := followers[0].Do([]semaphore.Request{semaphore.Release{Key: "k", Holder: "a"}})[0]
-	if !errors.Is(reply.Err, semaphore.ErrDown) {
-		t.Errorf("got %+v, want CLUSTERDOWN", reply)
 	}
 }

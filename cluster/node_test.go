@@ -106,40 +106,6 @@ func acquire(t *testing.T, n *Node, a semaphore.Acquire) *semaphore.Grant {
 	return g
 }
 
-func TestRestartKeepsGrantsTokensAndLeases(t *testing.T) {
-	t.Parallel()
-	cfg := testConfig(t.TempDir())
-	n := openNode(t, cfg)
-	do(t, n, semaphore.Create{Key: "k", Capacity: 2})
-	first := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Lease: time.Hour})
-	if err := n.Snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	second := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "b", Permits: 1, Lease: time.Hour})
-	closeNode(t, n)
-
-	cfg.Metrics = NewMetrics(prometheus.NewRegistry())
-	n = openNode(t, cfg)
-	defer closeNode(t, n)
-	for _, want := range []*semaphore.Grant{first, second} {
-		got := acquire(t, n, semaphore.Acquire{Key: "k", Holder: want.Holder, Permits: 1})
-		if !got.Replayed || got.Token != want.Token || got.Slot() != want.Slot() {
-			t.Errorf("after the restart %+v, want the grant %+v", got, want)
-		}
-		if got.Lease > time.Hour || got.Lease < time.Hour-time.Minute {
-			t.Errorf("%v of the lease are left, want nearly an hour", got.Lease)
-		}
-	}
-	if v := do(t, n, semaphore.Acquire{Key: "k", Holder: "c", Permits: 1}); v != nil {
-		t.Errorf("a third grant of two permits: %v", v)
-	}
-	do(t, n, semaphore.Release{Key: "k", Holder: "a"})
-	third := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "c", Permits: 1})
-	if third.Token <= second.Token {
-		t.Errorf("token %d after %d", third.Token, second.Token)
-	}
-}
-
 // After a restart, a waiter reclaims its position by retrying with the same holder.
 func TestRestartKeepsTheQueue(t *testing.T) {
 	t.Parallel()

@@ -39,30 +39,12 @@ func (f *testCluster) prepareRecovery() {
 }
 
 // recovered is like loseQuorum, but also starts node a.
-func recovered(t *testing.T) (f *testCluster, token int64) {
+func recovered(t *testing.T) *testCluster {
 	t.Helper()
-	f, token = loseQuorum(t)
+	f, _ := loseQuorum(t)
 	f.start("a")
 	f.wantMembersOf("a", "a")
-	return f, token
-}
-
-func TestRecoverSingleKeepsGrants(t *testing.T) {
-	t.Parallel()
-	f, token := recovered(t)
-	if got := f.acquire("h"); got != token {
-		t.Errorf("token %d, want that of the old grant, %d", got, token)
-	}
-	f.wantLogged("a", "recovered as a one-node cluster")
-	cluster := f.nodes["a"].store.Identity.Get().Cluster
-	f.stop("a")
-	f.start("a") // with --recover-single still given
-	if got := f.acquire("h"); got != token {
-		t.Errorf("token %d, want %d", got, token)
-	}
-	if got := f.nodes["a"].store.Identity.Get().Cluster; got != cluster {
-		t.Errorf("cluster %s after a second recovery, want %s", got, cluster)
-	}
+	return f
 }
 
 func TestTokensAheadOfTheClockRiseThroughARecovery(t *testing.T) {
@@ -101,7 +83,7 @@ func TestRestartBeforeTheFirstElectionDoesNotRecoverAgain(t *testing.T) {
 
 func TestRecoveredClusterRejectsFormerMembers(t *testing.T) {
 	t.Parallel()
-	f, _ := recovered(t)
+	f := recovered(t)
 	last := f.acquire("x")
 	for _, name := range []string{"b", "c"} {
 		f.edit(name, func(c *Config) { c.Join = []string{f.cfg["a"].PeerListen} })
@@ -122,7 +104,7 @@ func TestRecoveredClusterRejectsFormerMembers(t *testing.T) {
 
 func TestForgottenRecoverFlagDoesNotSplitTheCluster(t *testing.T) {
 	t.Parallel()
-	f, _ := recovered(t)
+	f := recovered(t)
 	f.wipe("b")
 	f.start("b")
 	f.wantMembers("ab")

@@ -35,8 +35,8 @@ func expectGrantOrder(t *testing.T, c *resptest.Client, waiters []*resptest.Clie
 	for i, w := range waiters {
 		c.Want(1, "SEM.RELEASE", "lock", holder)
 		g := w.Granted()
-		if g.Holder != names[i] || g.Token <= token {
-			t.Errorf("grant %d: got %+v, want %s with a token above %d", i, g, names[i], token)
+		if g.Holder != names[i] || g.Token <= token || g.Replayed {
+			t.Errorf("grant %d: got %+v, want a new grant to %s with a token above %d", i, g, names[i], token)
 		}
 		holder, token = g.Holder, g.Token
 	}

@@ -51,6 +51,7 @@ func withoutQuorum(t *testing.T, disable func(*testserver.Node)) {
 	for _, req := range append(pending, waiting) {
 		req.expectFailure()
 	}
+	awaitHealth(t, survivor, "CLUSTERDOWN")
 
 	for _, n := range cluster.Without(survivor) {
 		n.Resume()

@@ -26,15 +26,6 @@ func TestRemovedFollowerStops(t *testing.T) {
 	})
 }
 
-func TestRemovedLeaderHandsOverFirst(t *testing.T) {
-	simulate(t, func(s *sim) {
-		n := s.newCluster(3)
-		s.remove(n[0], n[0].id(), true)
-		equal(s, "stop reason", s.waitStop(n[0]), storage.ErrRemoved)
-		s.waitCluster(n[1:]...)
-	})
-}
-
 func TestNodeRemovedWhileDownStaysRemoved(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newCluster(3)

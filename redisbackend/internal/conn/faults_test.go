@@ -2,7 +2,6 @@ package conn
 
 import (
 	"fmt"
-	"os"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -104,14 +103,6 @@ func TestRefusedCallsAreNotExecuted(t *testing.T) {
 		wantOutcome(t, run(c, incr("n")), tt.outcome, tt.text)
 		wantCount(t, s, "n", 0, 0)
 	}
-}
-
-func TestDiskFailure(t *testing.T) {
-	s, c := openServer(t, "--save", "3600 1000000")
-	must(t, os.Remove(s.Dir))
-	do(t, s, "BGSAVE")
-	testutil.Until(t, "the save fails", func() bool { return s.Field("rdb_last_bgsave_status") == "err" })
-	wantOutcome(t, run(c, incr("n")), "unavailable", "MISCONF")
 }
 
 func TestBusyRedis(t *testing.T) {

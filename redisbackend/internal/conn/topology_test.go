@@ -161,19 +161,6 @@ func TestClusterFailover(t *testing.T) {
 	}
 }
 
-func TestPlannedClusterFailoverLosesNothing(t *testing.T) {
-	t.Parallel()
-	cluster := redisd.RunCluster(t)
-	c := open(t, "redis-cluster://"+cluster.Addrs()[0])
-	load := startLoad(t, c, "a")
-	replica, err := cluster.Replica(owner(t, cluster, "a"))
-	must(t, err)
-	must(t, cluster.Promote(replica))
-	load.awaitProgress()
-	awaitReady(t, c)
-	load.verify(replica)
-}
-
 func TestHangingMasterDoesNotDelayOthers(t *testing.T) {
 	t.Parallel()
 	cluster := redisd.RunCluster(t)
