@@ -175,7 +175,7 @@ chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
 
 .PHONY: faults
 faults: ## Repeatedly kill a node under load (ROUNDS=200)
-	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests/crash
+	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests/faults
 
 .PHONY: noisy
 noisy: redis ## Run greedy clients beside one that renews a lease (FOR=10s NODES=1 IDLE=yes ARGS='-run /listings')
