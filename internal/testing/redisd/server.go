@@ -195,6 +195,26 @@ func (s *Server) Do(args ...any) (any, error) {
 	return reply, err
 }
 
+// MustDo is like Do, but fails the test on an error.
+func (s *Server) MustDo(t testing.TB, args ...any) any {
+	t.Helper()
+	reply, err := s.Do(args...)
+	if err != nil {
+		t.Fatalf("%v: %v", args, err)
+	}
+	return reply
+}
+
+// Calls returns how often Redis has run these commands in total. Their names are in lower case.
+func (s *Server) Calls(commands ...string) (total int) {
+	for _, command := range commands {
+		var calls int
+		_, _ = fmt.Sscanf(s.Field("cmdstat_"+command), "calls=%d", &calls) // no field before the first call
+		total += calls
+	}
+	return total
+}
+
 // Field returns a field of INFO, or "" if the field is missing or the server is unreachable.
 func (s *Server) Field(name string) string {
 	text, err := s.Do("INFO", "all")

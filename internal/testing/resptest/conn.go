@@ -75,6 +75,27 @@ func (c *Conn) Do(args ...any) (any, error) {
 	return c.Receive(Timeout)
 }
 
+// Pipeline sends commands in one write and returns their replies.
+func (c *Conn) Pipeline(commands ...[]any) ([]any, error) {
+	var request []byte
+	for _, command := range commands {
+		request = Encode(request, command...)
+	}
+	if _, err := c.Write(request); err != nil {
+		return nil, err
+	}
+
+	var replies []any
+	for range commands {
+		reply, err := c.Receive(Timeout)
+		if err != nil {
+			return nil, err
+		}
+		replies = append(replies, reply)
+	}
+	return replies, nil
+}
+
 // Receive reads one reply, which must be complete within the timeout.
 func (c *Conn) Receive(timeout time.Duration) (any, error) {
 	if err := c.SetReadDeadline(time.Now().Add(timeout)); err != nil {

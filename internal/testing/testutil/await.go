@@ -38,3 +38,15 @@ func Until(t testing.TB, description string, check func() bool) {
 		return nil
 	})
 }
+
+// Within repeats an attempt until it reports a duration of at most limit. One attempt of many is enough, so that a busy
+// machine does not fail the test.
+func Within(t testing.TB, limit time.Duration, attempt func() time.Duration) {
+	t.Helper()
+	Await(t, func() error {
+		if took := attempt(); took > limit {
+			return fmt.Errorf("took %v, want at most %v", took, limit)
+		}
+		return nil
+	})
+}

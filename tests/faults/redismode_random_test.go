@@ -1,4 +1,4 @@
-package redismode
+package faults
 
 import (
 	"fmt"
@@ -9,44 +9,45 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/redismode"
 	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
 // Clients renew, abandon permits and disconnect at random, while Redis goes through one fault after another.
-func TestRandomClientsUnderRedisFaults(t *testing.T) {
+func TestRedisModeRandomClientsUnderRedisFaults(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
-	servers := startServers(t, 2, r.URL(), "--hold", shortHold, "--reconcile-every", "500ms")
-	l := startLoad(t, servers, loadConfig{capacity: 4})
+	servers := redismode.StartServers(t, 2, r.URL(), "--hold", shortHold, "--reconcile-every", "500ms")
+	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 4})
 	clients := make([]*randomClient, 60)
 	for i := range clients {
-		c := &randomClient{t: t, Rand: rand.New(rand.NewPCG(1, uint64(i))), grants: &l.grants}
+		c := &randomClient{t: t, Rand: rand.New(rand.NewPCG(1, uint64(i))), grants: &l.Grants}
 		clients[i] = c
-		l.loop(fmt.Sprint("client", i), func(holder string) error { return c.session(servers[c.IntN(2)].Addr, holder) })
+		l.Loop(fmt.Sprint("client", i), func(holder string) error { return c.session(servers[c.IntN(2)].Addr, holder) })
 	}
 	for range 4 {
 		for _, fault := range []func(){
-			func() { flushScripts(t, r) },
-			func() { redisDo(t, r, "CLIENT", "KILL", "TYPE", "normal") },
-			func() { redisDo(t, r, "CLIENT", "KILL", "TYPE", "pubsub") },
-			func() { redisDo(t, r, "CONFIG", "SET", "maxmemory", 1) },
+			func() { r.MustDo(t, "FUNCTION", "FLUSH") },
+			func() { r.MustDo(t, "CLIENT", "KILL", "TYPE", "normal") },
+			func() { r.MustDo(t, "CLIENT", "KILL", "TYPE", "pubsub") },
+			func() { r.MustDo(t, "CONFIG", "SET", "maxmemory", 1) },
 			func() { must(t, r.Pause()) },
 		} {
 			fault()
 			time.Sleep(200 * time.Millisecond)
 			must(t, r.Resume())
-			redisDo(t, r, "CONFIG", "SET", "maxmemory", 0)
+			r.MustDo(t, "CONFIG", "SET", "maxmemory", 0)
 		}
-		l.awaitGrants(5)
+		l.AwaitGrants(5)
 	}
-	l.stop()
+	l.Stop()
 
 	var history []grantRecord
 	for _, c := range clients {
 		history = append(history, c.history...)
 	}
-	checkHistory(t, history, int(l.capacity))
-	awaitPermits(t, r, l.capacity, 0)
+	checkHistory(t, history, int(l.Capacity))
+	redismode.AwaitPermits(t, r, l.Capacity, 0)
 }
 
 // grantRecord is a grant with the interval in which its client certainly held it.
@@ -102,7 +103,7 @@ func (c *randomClient) session(addr, holder string) (err error) {
 	if took := time.Since(sent); reply == nil && took < millis(wait) {
 		return fmt.Errorf("%v: got null after only %v", command, took)
 	}
-	if reply == nil || unavailable(reply) || resptest.IsError(reply, "BACKEND") || resptest.IsError(reply, "OOM") {
+	if reply == nil || redismode.Unavailable(reply) || resptest.IsError(reply, "BACKEND") || resptest.IsError(reply, "OOM") {
 		return nil
 	}
 	g, err := resptest.AsGrant(reply)

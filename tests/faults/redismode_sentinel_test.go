@@ -1,4 +1,4 @@
-package redismode
+package faults
 
 import (
 	"context"
@@ -10,41 +10,43 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/redismode"
 	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // missingMinReplicas is part of the warning about a master that accepts writes without its replicas.
 const missingMinReplicas = "set min-replicas-to-write"
 
-func TestDocumentedFailoverLosesNothing(t *testing.T) {
+func TestRedisModeDocumentedFailoverLosesNothing(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t, "--min-replicas-to-write", "1")
 	old := s.Servers[0]
 	for _, sentinel := range s.Watchers {
 		// With the default periods, the Sentinels would take 10 to 20 s to demote the old master.
-		redisDo(t, sentinel, "SENTINEL", "DEBUG", "INFO-PERIOD", 500, "PUBLISH-PERIOD", 500)
+		sentinel.MustDo(t, "SENTINEL", "DEBUG", "INFO-PERIOD", 500, "PUBLISH-PERIOD", 500)
 	}
-	servers := startServers(t, 2, s.URL())
-	c := servers[0].dial()
+	servers := redismode.StartServers(t, 2, s.URL())
+	c := servers[0].Dial()
 	held := c.Acquire("other", "CAPACITY", 1, "LEASE", forever)
-	l := startLoad(t, servers, loadConfig{capacity: 3, clients: 12, retry: true})
-	l.awaitGrants(100)
+	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 3, Clients: 12, Retry: true})
+	l.AwaitGrants(100)
 
 	runDocumentedFailover(t, "MASTER="+old.URL(), "SENTINEL="+s.Watchers[0].URL(), "NAME="+redisd.Master, "REPLICAS=2")
 
-	l.awaitGrants(100)
-	l.stop()
+	l.AwaitGrants(100)
+	l.Stop()
 	master, err := s.Leader()
 	must(t, err)
 	if master == old {
 		t.Fatal("the master has not changed")
 	}
-	awaitPermits(t, master, l.capacity, 0)
+	redismode.AwaitPermits(t, master, l.Capacity, 0)
 	c.Want(1, "SEM.CHECK", "other", held.Holder, held.Token)
 	resptest.NewClient(t, old.Addr).Want("[min-replicas-to-write 1]", "CONFIG", "GET", "min-replicas-to-write")
 	for _, server := range servers {
-		server.wantWriteLosses(0)
+		wantWriteLosses(t, server, 0)
 	}
 }
 
@@ -69,17 +71,17 @@ func runDocumentedFailover(t *testing.T, variables ...string) {
 	}
 }
 
-func TestOldSideOfPartitionStopsRenewing(t *testing.T) {
+func TestRedisModeOldSideOfPartitionStopsRenewing(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
 	p := newPartition(t, s)
-	minority := startServer(t, s.URL(), append(p.minorityFlags(), "--hold", shortHold)...)
-	majority := startServer(t, s.URL())
-	a := minority.dial()
-	b := majority.dial()
+	minority := testserver.StartRedisMode(t, s.URL(), append(p.minorityFlags(), "--hold", shortHold)...)
+	majority := testserver.StartRedisMode(t, s.URL())
+	a := minority.Dial()
+	b := majority.Dial()
 	a.Want("OK", "SEM.CREATE", "k", 1)
 	awaitReplication(t, s.Servers[0], 2)
-	minority.wantLogged(missingMinReplicas)
+	wantLogged(t, minority, missingMinReplicas)
 
 	// The replicas miss this grant, so both sides grant the only permit.
 	p.cutReplication()
@@ -91,17 +93,17 @@ func TestOldSideOfPartitionStopsRenewing(t *testing.T) {
 		return err
 	})
 
-	a.awaitNotReady("it reaches only 1 of 3 Sentinels")
-	a.wantError("CLUSTERDOWN", "SEM.RENEW", "k", "a")
+	awaitNotReady(a, "it reaches only 1 of 3 Sentinels")
+	wantError(a, "CLUSTERDOWN", "SEM.RENEW", "k", "a")
 	b.Want(forever, "SEM.RENEW", "k", "b")
 
 	p.heal()
-	minority.wantLogged(lostWrites)
-	a.awaitReady()
-	if got := a.retry("SEM.RENEW", "k", "a"); got != int64(0) {
+	wantLogged(t, minority, lostWrites)
+	awaitReady(a)
+	if got := retry(a, "SEM.RENEW", "k", "a"); got != int64(0) {
 		t.Errorf("renewal of the lost grant: got %v, want 0", got)
 	}
-	majority.wantWriteLosses(0)
+	wantWriteLosses(t, majority, 0)
 }
 
 // partition separates the master and the first Sentinel from the other nodes. It uses ACLs in place of a firewall:
@@ -116,13 +118,13 @@ type partition struct {
 func newPartition(t *testing.T, s *redisd.Sentinels) *partition {
 	t.Helper()
 	for _, node := range slices.Concat(s.Servers, s.Watchers) {
-		redisDo(t, node, "ACL", "SETUSER", "minority", "on", ">secret", "~*", "&*", "+@all")
+		node.MustDo(t, "ACL", "SETUSER", "minority", "on", ">secret", "~*", "&*", "+@all")
 	}
 
 	sentinel := s.Watchers[0]
-	redisDo(t, sentinel, "SENTINEL", "CONFIG", "SET", "sentinel-user", "minority")
-	redisDo(t, sentinel, "SENTINEL", "CONFIG", "SET", "sentinel-pass", "secret")
-	redisDo(t, sentinel, "SENTINEL", "SET", redisd.Master, "auth-user", "minority", "auth-pass", "secret")
+	sentinel.MustDo(t, "SENTINEL", "CONFIG", "SET", "sentinel-user", "minority")
+	sentinel.MustDo(t, "SENTINEL", "CONFIG", "SET", "sentinel-pass", "secret")
+	sentinel.MustDo(t, "SENTINEL", "SET", redisd.Master, "auth-user", "minority", "auth-pass", "secret")
 	return &partition{t: t, master: s.Servers[0], sentinel: sentinel, majority: slices.Concat(s.Servers[1:], s.Watchers[1:])}
 }
 
@@ -137,8 +139,8 @@ func (p *partition) minorityFlags() []string {
 }
 
 func (p *partition) cutReplication() {
-	redisDo(p.t, p.master, "ACL", "SETUSER", "default", "-psync", "-sync")
-	redisDo(p.t, p.master, "CLIENT", "KILL", "TYPE", "replica")
+	p.master.MustDo(p.t, "ACL", "SETUSER", "default", "-psync", "-sync")
+	p.master.MustDo(p.t, "CLIENT", "KILL", "TYPE", "replica")
 }
 
 func (p *partition) cutEverything() {
@@ -152,7 +154,7 @@ func (p *partition) heal() {
 // setRules applies ACL rules to the user of the other side, on every node.
 func (p *partition) setRules(rules ...any) {
 	apply := func(node *redisd.Server, user string) {
-		redisDo(p.t, node, append([]any{"ACL", "SETUSER", user}, rules...)...)
+		node.MustDo(p.t, append([]any{"ACL", "SETUSER", user}, rules...)...)
 	}
 	for _, node := range p.majority {
 		apply(node, "minority")
@@ -162,10 +164,10 @@ func (p *partition) setRules(rules ...any) {
 }
 
 // Sentinels that are down cannot have replaced a master that still has all its replicas.
-func TestMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
+func TestRedisModeMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
-	f := newFixture(t, s.URL())
+	lock := newHeldLock(t, s.URL())
 	s.Watchers[1].Kill()
 	s.Watchers[2].Kill()
 	testutil.Until(t, "the last Sentinel misses the others", func() bool {
@@ -174,36 +176,36 @@ func TestMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
 	})
 
 	awaitHealthCheck(t, s.Servers[0])
-	f.holder.awaitReady()
-	f.handOver()
+	awaitReady(lock.holder)
+	lock.handOver()
 
 	s.Servers[2].Kill()
-	f.holder.awaitNotReady("no Sentinel confirms it")
+	awaitNotReady(lock.holder, "no Sentinel confirms it")
 }
 
 // awaitHealthCheck waits until the only server of r has begun and finished a health check.
 func awaitHealthCheck(t *testing.T, r *redisd.Server) {
 	t.Helper()
-	before := commandCalls(r, "pexpire")
-	testutil.Until(t, "two health checks have begun", func() bool { return commandCalls(r, "pexpire") >= before+2 })
+	before := r.Calls("pexpire")
+	testutil.Until(t, "two health checks have begun", func() bool { return r.Calls("pexpire") >= before+2 })
 }
 
 // A replica that is stopped keeps its connection, like one behind a partition.
-func TestMinReplicasStopsRenewalsWithoutSentinels(t *testing.T) {
+func TestRedisModeMinReplicasStopsRenewalsWithoutSentinels(t *testing.T) {
 	t.Parallel()
 	master := redisd.Run(t, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "2", "--repl-diskless-sync-delay", "0")
 	host, port, _ := strings.Cut(master.Addr, ":")
 	replica := redisd.Run(t, "--replicaof", host, port)
-	s := startServer(t, master.URL(), "--hold", shortHold)
-	c := s.dial()
-	c.retry("SEM.ACQUIRE", "k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
+	s := testserver.StartRedisMode(t, master.URL(), "--hold", shortHold)
+	c := s.Dial()
+	retry(c, "SEM.ACQUIRE", "k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
 
 	must(t, replica.Pause())
-	c.awaitNotReady("NOREPLICAS")
-	c.wantError("CLUSTERDOWN", "SEM.RENEW", "k", "a")
+	awaitNotReady(c, "NOREPLICAS")
+	wantError(c, "CLUSTERDOWN", "SEM.RENEW", "k", "a")
 
 	must(t, replica.Resume())
-	if got := c.retry("SEM.RENEW", "k", "a"); got != int64(forever) {
+	if got := retry(c, "SEM.RENEW", "k", "a"); got != int64(forever) {
 		t.Errorf("renewal after the partition: got %v, want %d", got, forever)
 	}
 	if strings.Contains(s.Log(), missingMinReplicas) {

@@ -1,4 +1,4 @@
-package redismode
+package faults
 
 import (
 	"slices"
@@ -6,41 +6,43 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/redismode"
 	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-func TestWaiterSurvivesSentinelFailover(t *testing.T) {
+func TestRedisModeWaiterSurvivesSentinelFailover(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
-	f := newFixture(t, s.URL())
+	lock := newHeldLock(t, s.URL())
 	old := s.Servers[0]
 	awaitReplication(t, old, 2)
 
 	old.Kill()
 	must(t, s.Moved(old))
-	f.handOver()
+	lock.handOver()
 }
 
-func TestWaiterSurvivesResharding(t *testing.T) {
+func TestRedisModeWaiterSurvivesResharding(t *testing.T) {
 	t.Parallel()
 	c := redisd.RunCluster(t)
-	f := newFixture(t, c.URL())
+	lock := newHeldLock(t, c.URL())
 	slot, to := nextMigration(t, c)
 	from, err := c.OpenSlot(slot, to)
 	must(t, err)
 	must(t, redisd.MoveKey(from, to, "sem:{k}:holders"))
-	f.wantClusterDown([][]any{{"SEM.ACQUIRE", "k"}, {"SEM.RELEASE", "k", "a"}})
+	lock.wantClusterDown([][]any{{"SEM.ACQUIRE", "k"}, {"SEM.RELEASE", "k", "a"}})
 
 	must(t, c.Reshard(slot, to))
-	f.handOver()
-	awaitPermits(t, clusterMaster(t, c), 1, 0)
+	lock.handOver()
+	redismode.AwaitPermits(t, clusterMaster(t, c), 1, 0)
 }
 
-func TestLoadSurvivesSentinelFailover(t *testing.T) {
+func TestRedisModeLoadSurvivesSentinelFailover(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
-	servers := startServers(t, 2, s.URL(), createDocumentedUser(t, s.Servers)...)
+	servers := redismode.StartServers(t, 2, s.URL(), redismode.CreateDocumentedUser(t, s.Servers)...)
 	testMasterCrash(t, servers, s.Servers[0], 2, func() *redisd.Server {
 		must(t, s.Moved(s.Servers[0]))
 		master, err := s.Leader()
@@ -49,10 +51,10 @@ func TestLoadSurvivesSentinelFailover(t *testing.T) {
 	})
 }
 
-func TestLoadSurvivesClusterFailover(t *testing.T) {
+func TestRedisModeLoadSurvivesClusterFailover(t *testing.T) {
 	t.Parallel()
 	c := redisd.RunCluster(t)
-	servers := startServers(t, 2, c.URL(), createDocumentedUser(t, c.Servers)...)
+	servers := redismode.StartServers(t, 2, c.URL(), redismode.CreateDocumentedUser(t, c.Servers)...)
 	old := clusterMaster(t, c)
 	testMasterCrash(t, servers, old, 1, func() *redisd.Server {
 		must(t, c.Moved("k", old))
@@ -61,32 +63,32 @@ func TestLoadSurvivesClusterFailover(t *testing.T) {
 }
 
 // testMasterCrash kills the master of k under load.
-func testMasterCrash(t *testing.T, servers []*server, old *redisd.Server, replicas int, awaitNewMaster func() *redisd.Server) {
-	l := startLoad(t, servers, loadConfig{capacity: 2, clients: 12, retry: true, lossy: true})
+func testMasterCrash(t *testing.T, servers testserver.Nodes, old *redisd.Server, replicas int, awaitNewMaster func() *redisd.Server) {
+	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 2, Clients: 12, Retry: true, Lossy: true})
 	awaitReplication(t, old, replicas)
-	l.awaitGrants(100)
+	l.AwaitGrants(100)
 	old.Kill()
 	master := awaitNewMaster()
-	l.awaitGrants(100)
-	l.stop()
+	l.AwaitGrants(100)
+	l.Stop()
 
-	c := servers[0].dial()
+	c := servers[0].Dial()
 	testutil.Await(t, func() error {
-		c.retry("SEM.RECONCILE", "k")
-		return c.CheckUsage("k", 0, l.capacity, 0)
+		retry(c, "SEM.RECONCILE", "k")
+		return c.CheckUsage("k", 0, l.Capacity, 0)
 	})
-	awaitPermits(t, master, l.capacity, 0)
+	redismode.AwaitPermits(t, master, l.Capacity, 0)
 }
 
 // Neither operation loses a write, so the capacity holds throughout.
-func TestLoadSurvivesReshardingAndManualFailover(t *testing.T) {
+func TestRedisModeLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 	t.Parallel()
 	c := redisd.RunCluster(t)
-	servers := startServers(t, 2, c.URL(), createDocumentedUser(t, c.Servers)...)
-	l := startLoad(t, servers, loadConfig{capacity: 2, clients: 12, retry: true})
-	l.awaitGrants(100)
+	servers := redismode.StartServers(t, 2, c.URL(), redismode.CreateDocumentedUser(t, c.Servers)...)
+	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 2, Clients: 12, Retry: true})
+	l.AwaitGrants(100)
 	must(t, c.Reshard(nextMigration(t, c)))
-	l.awaitGrants(100)
+	l.AwaitGrants(100)
 
 	master := clusterMaster(t, c)
 	replica, err := c.Replica(master)
@@ -97,31 +99,31 @@ func TestLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 		return err != nil && strings.HasSuffix(err.Error(), master.Addr)
 	})
 	must(t, c.Promote(replica))
-	l.awaitGrants(100)
-	l.stop()
-	awaitPermits(t, replica, l.capacity, 0)
-	servers[0].wantWriteLosses(0)
+	l.AwaitGrants(100)
+	l.Stop()
+	redismode.AwaitPermits(t, replica, l.Capacity, 0)
+	wantWriteLosses(t, servers[0], 0)
 }
 
-func TestClusterFailoverThatLosesWritesIsDetected(t *testing.T) {
+func TestRedisModeClusterFailoverThatLosesWritesIsDetected(t *testing.T) {
 	t.Parallel()
 	c := redisd.RunCluster(t)
-	s := startServer(t, c.URL())
+	s := testserver.StartRedisMode(t, c.URL())
 	old := clusterMaster(t, c)
 	replica, err := c.Replica(old)
 	must(t, err)
-	client := s.dial()
-	client.retry("SEM.CREATE", "k", 1)
+	client := s.Dial()
+	retry(client, "SEM.CREATE", "k", 1)
 	awaitReplication(t, old, 1)
 
-	redisDo(t, old, "ACL", "SETUSER", "default", "-psync", "-sync")
-	redisDo(t, old, "CLIENT", "KILL", "TYPE", "replica")
+	old.MustDo(t, "ACL", "SETUSER", "default", "-psync", "-sync")
+	old.MustDo(t, "CLIENT", "KILL", "TYPE", "replica")
 	client.Acquire("k", "LEASE", forever)
 	old.Kill()
-	redisDo(t, replica, "CLUSTER", "FAILOVER", "TAKEOVER")
+	replica.MustDo(t, "CLUSTER", "FAILOVER", "TAKEOVER")
 
-	s.wantLogged(lostWrites)
-	s.wantWriteLosses(1)
+	wantLogged(t, s, lostWrites)
+	wantWriteLosses(t, s, 1)
 }
 
 // awaitReplication waits until the replicas have all writes made so far to the master of k.

@@ -1,15 +1,16 @@
-package redismode
+package faults
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/redismode"
 	"github.com/semserver/semserver/internal/testing/resptest"
-	"github.com/semserver/semserver/internal/testing/testutil"
+	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
-func TestRedisThatRefusesWritesCountsAsDown(t *testing.T) {
+func TestRedisModeRedisThatRefusesWritesCountsAsDown(t *testing.T) {
 	t.Parallel()
 	host, port, _ := strings.Cut(redisd.FreeAddr(), ":") // a replica of an unreachable master keeps its data
 	for name, tc := range map[string]struct {
@@ -45,99 +46,99 @@ func TestRedisThatRefusesWritesCountsAsDown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := redisd.Run(t, "--enable-protected-configs", "yes")
-			f := newFixture(t, r.URL())
+			lock := newHeldLock(t, r.URL())
 			for _, command := range tc.fault {
-				redisDo(t, r, command...)
+				r.MustDo(t, command...)
 			}
-			f.holder.awaitNotReady(tc.reason)
-			f.wantNotApplied()
+			awaitNotReady(lock.holder, tc.reason)
+			lock.wantNotApplied()
 
 			for _, command := range tc.repair {
-				redisDo(t, r, command...)
+				r.MustDo(t, command...)
 			}
-			f.handOver()
-			awaitPermits(t, r, 1, 0)
-			f.server.wantLogged("Redis is not ready")
-			f.server.wantWriteLosses(0)
+			lock.handOver()
+			redismode.AwaitPermits(t, r, 1, 0)
+			wantLogged(t, lock.server, "Redis is not ready")
+			wantWriteLosses(t, lock.server, 0)
 		})
 	}
 }
 
 // wantNotApplied sends requests that must fail with CLUSTERDOWN. A later handOver fails if they had an effect.
-func (f *fixture) wantNotApplied() {
-	f.t.Helper()
-	f.wantClusterDown([][]any{
+func (lock *heldLock) wantNotApplied() {
+	lock.t.Helper()
+	lock.wantClusterDown([][]any{
 		{"SEM.ACQUIRE", "k", "WAIT", 1},
 		{"SEM.RELEASE", "k", "a"},
 	})
 }
 
-func TestMissingPermissionMakesServerUnready(t *testing.T) {
+func TestRedisModeMissingPermissionMakesServerUnready(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
-	f := newFixture(t, r.URL())
-	redisDo(t, r, "ACL", "SETUSER", "default", "-fcall")
-	f.holder.awaitNotReady("NOPERM")
-	f.holder.wantError("BACKEND", "SEM.RELEASE", "k", "a")
+	lock := newHeldLock(t, r.URL())
+	r.MustDo(t, "ACL", "SETUSER", "default", "-fcall")
+	awaitNotReady(lock.holder, "NOPERM")
+	wantError(lock.holder, "BACKEND", "SEM.RELEASE", "k", "a")
 
-	redisDo(t, r, "ACL", "SETUSER", "default", "+fcall")
-	f.holder.awaitReady()
-	f.handOver()
-	f.server.wantLogged("Redis is misconfigured")
+	r.MustDo(t, "ACL", "SETUSER", "default", "+fcall")
+	awaitReady(lock.holder)
+	lock.handOver()
+	wantLogged(t, lock.server, "Redis is misconfigured")
 }
 
-func TestRedisClusterThatIsDownMakesServerUnready(t *testing.T) {
+func TestRedisModeRedisClusterThatIsDownMakesServerUnready(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t, "--cluster-enabled", "yes", "--cluster-announce-ip", redisd.IP())
-	redisDo(t, r, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-	c := startServer(t, "redis-cluster://"+r.Addr).dial()
+	r.MustDo(t, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+	c := testserver.StartRedisMode(t, "redis-cluster://"+r.Addr).Dial()
 
-	redisDo(t, r, "CLUSTER", "DELSLOTS", 16383) // a cluster with a missing slot refuses all keys
-	c.awaitNotReady("The cluster is down")
+	r.MustDo(t, "CLUSTER", "DELSLOTS", 16383) // a cluster with a missing slot refuses all keys
+	awaitNotReady(c, "The cluster is down")
 
-	redisDo(t, r, "CLUSTER", "ADDSLOTS", 16383)
-	c.awaitReady()
-	c.retry("SEM.CREATE", "k", 1)
+	r.MustDo(t, "CLUSTER", "ADDSLOTS", 16383)
+	awaitReady(c)
+	retry(c, "SEM.CREATE", "k", 1)
 }
 
-func TestOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
+func TestRedisModeOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
-	f := newFixture(t, r.URL())
-	c := f.holder
+	lock := newHeldLock(t, r.URL())
+	c := lock.holder
 	c.Acquire("other", "CAPACITY", 2, "HOLDER", "x", "LEASE", forever)
 
-	redisDo(t, r, "CONFIG", "SET", "maxmemory", 1)
+	r.MustDo(t, "CONFIG", "SET", "maxmemory", 1)
 	for _, command := range [][]any{
 		{"SEM.ACQUIRE", "other"},
 		{"SEM.ACQUIRE", "other", "WAIT", 1000},
 		{"SEM.ACQUIRE", "new", "CAPACITY", 1},
 		{"SEM.CREATE", "new", 1},
 	} {
-		c.wantError("OOM", command...)
+		wantError(c, "OOM", command...)
 	}
 	c.Want(forever, "SEM.RENEW", "other", "x")
 	c.Want(1, "SEM.RELEASE", "other", "x")
 	must(t, c.CheckUsage("other", 0, 2, 0))
 
-	f.handOver()
-	f.server.wantLogged("Redis is out of memory")
-	c.awaitReady()
+	lock.handOver()
+	wantLogged(t, lock.server, "Redis is out of memory")
+	awaitReady(c)
 
-	redisDo(t, r, "CONFIG", "SET", "maxmemory", 0)
+	r.MustDo(t, "CONFIG", "SET", "maxmemory", 0)
 	c.Acquire("other")
-	awaitPermits(t, r, 1, 0)
+	redismode.AwaitPermits(t, r, 1, 0)
 }
 
-func TestKeyOfWrongTypeIsNeverModified(t *testing.T) {
+func TestRedisModeKeyOfWrongTypeIsNeverModified(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
-	c := startServer(t, r.URL()).dial()
+	c := testserver.StartRedisMode(t, r.URL()).Dial()
 	// Each semaphore is named after the key that is replaced. Not every command needs every key.
 	for name, alwaysNeeded := range map[string]bool{"permits": true, "holders": true, "meta": true, "grants": false, "slots": false} {
 		key := "sem:" + name + ":" + name
 		c.Acquire(name, "CAPACITY", 2, "HOLDER", "a", "LEASE", forever)
-		redisDo(t, r, "SET", key, "foreign")
+		r.MustDo(t, "SET", key, "foreign")
 		for _, command := range [][]any{
 			{"SEM.RELEASE", name, "a"},
 			{"SEM.ACQUIRE", name},
@@ -150,7 +151,7 @@ func TestKeyOfWrongTypeIsNeverModified(t *testing.T) {
 			if got := c.MustDo(command...); alwaysNeeded && !resptest.IsError(got, "WRONGTYPE") {
 				t.Errorf("%v: got %v, want WRONGTYPE", command, got)
 			}
-			if got := redisDo(t, r, "GET", key); got != "foreign" {
+			if got := r.MustDo(t, "GET", key); got != "foreign" {
 				t.Fatalf("%v changed %s to %v", command, key, got)
 			}
 		}
@@ -158,32 +159,16 @@ func TestKeyOfWrongTypeIsNeverModified(t *testing.T) {
 	}
 }
 
-func TestWrongTypeErrorNamesTheKey(t *testing.T) {
+func TestRedisModeWrongTypeErrorNamesTheKey(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
-	c := startServer(t, r.URL()).dial()
-	redisDo(t, r, "SET", "sem:k:permits", "foreign")
+	c := testserver.StartRedisMode(t, r.URL()).Dial()
+	r.MustDo(t, "SET", "sem:k:permits", "foreign")
 	for _, command := range [][]any{{"SEM.CREATE", "k", 1}, {"SEM.ACQUIRE", "k", "CAPACITY", 1}} {
-		if got := c.wantError("WRONGTYPE", command...); !strings.Contains(got, "sem:k:permits") {
+		if got := wantError(c, "WRONGTYPE", command...); !strings.Contains(got, "sem:k:permits") {
 			t.Errorf("%v: got %q, want the key name", command, got)
 		}
 	}
-	redisDo(t, r, "DEL", "sem:k:permits")
-	c.wantError("NOSEM", "SEM.INFO", "k")
-}
-
-func TestWaiterSurvivesBusyRedis(t *testing.T) {
-	t.Parallel()
-	r := redisd.Run(t, "--busy-reply-threshold", "200")
-	f := newFixture(t, r.URL())
-	raw := dialRaw(t, r)
-	raw.MustSend("EVAL", "while true do end", 0)
-	testutil.Until(t, "Redis is busy", func() bool { _, err := r.Do("PING"); return err != nil })
-	f.holder.awaitNotReady("BUSY")
-	f.wantNotApplied()
-
-	redisDo(t, r, "SCRIPT", "KILL")
-	raw.WantError("ERR")
-	f.handOver()
-	awaitPermits(t, r, 1, 0)
+	r.MustDo(t, "DEL", "sem:k:permits")
+	wantError(c, "NOSEM", "SEM.INFO", "k")
 }

@@ -1,0 +1,148 @@
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/redismode"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
+)
+
+func TestRedisModeStandaloneDeployment(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	checkRedisDeployment(t, "standalone", r.URL(), r, []*redisd.Server{r})
+}
+
+func TestRedisModeSentinelDeployment(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunSentinels(t)
+	checkRedisDeployment(t, "sentinel", s.URL(), s.Servers[0], s.Servers)
+}
+
+func TestRedisModeClusterDeployment(t *testing.T) {
+	t.Parallel()
+	c := redisd.RunCluster(t)
+	master, err := c.Owner("k")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkRedisDeployment(t, "cluster", c.URL(), master, c.Servers)
+}
+
+// checkRedisDeployment exercises a deployment with only the permissions that docs/guides/redis.md lists.
+// The master is the node that stores k.
+func checkRedisDeployment(t *testing.T, kind, url string, master *redisd.Server, nodes []*redisd.Server) {
+	flags := append(redismode.CreateDocumentedUser(t, nodes), "--reconcile-every", "100ms", "--reconcile-grace", "1s")
+	servers := redismode.StartServers(t, 2, url, flags...)
+	c := servers[0].Dial()
+	c.Want("OK", "SEM.CREATE", "k", 1)
+
+	master.MustDo(t, "FUNCTION", "FLUSH") // the servers must be allowed to load their library again
+	checkWakeUp(t, servers)
+	redismode.AwaitPermits(t, master, 1, 0)
+	checkRawClients(t, servers, master)
+
+	testutil.Until(t, "INFO shows the deployment as up", func() bool {
+		info := resptest.InfoFields(c.MustDo("INFO", "redis"))
+		return info["redis_deployment"] == kind && info["redis_state"] == "up"
+	})
+	for _, subcommand := range []string{"LIST", "SNAPSHOT"} {
+		c.MustSend("SEM.NODE", subcommand)
+		c.WantError("ERR")
+	}
+	c.Want(1, "SEM.DELETE", "k")
+	checkCommandsOnThreeMasters(c)
+
+	c.Want("OK", "SEM.CREATE", "k", 1, "IDLE", 1000)
+	raw := redismode.DialRaw(t, master)
+	testutil.Until(t, "the reconciler has deleted the idle semaphore", func() bool { return raw.MustDo("EXISTS", raw.Permits) == int64(0) })
+
+	for _, r := range nodes {
+		if denied := r.MustDo(t, "ACL", "LOG").([]any); len(denied) > 0 {
+			t.Errorf("Redis denied commands: %v", denied)
+		}
+	}
+}
+
+// checkWakeUp checks that a release at one server wakes a waiter at another. With polling alone, the ten
+// handovers would take five seconds.
+func checkWakeUp(t *testing.T, servers testserver.Nodes) {
+	c := servers[0].Dial()
+	testutil.Within(t, time.Second, func() time.Duration {
+		start := time.Now()
+		for range 10 {
+			c.Acquire("k", "HOLDER", "a", "WAIT", redismode.Forever)
+			waiter := redismode.Enqueue(t, servers[1], "b")
+			c.Want(1, "SEM.RELEASE", "k", "a")
+			waiter.Granted()
+			waiter.Want(1, "SEM.RELEASE", "k", "b")
+		}
+		return time.Since(start)
+	})
+}
+
+// checkRawClients makes the servers compete with raw clients, and the reconciler clean up after them.
+func checkRawClients(t *testing.T, servers testserver.Nodes, master *redisd.Server) {
+	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 1, Clients: 2})
+	l.AddRawClients(master, 3)
+	l.AwaitRawGrants(10)
+	testutil.Until(t, "a server has called BLMOVE", func() bool { return master.Calls("blmove") > 0 })
+	l.AwaitGrants(10)
+	l.Stop()
+
+	raw := redismode.DialRaw(t, master)
+	if err := raw.Take("crashed", time.Millisecond); err != nil {
+		t.Fatal(err)
+	}
+	raw.Leak()
+	redismode.AwaitPermits(t, master, 1, 0)
+}
+
+// checkCommandsOnThreeMasters runs the semaphore commands on keys that a Redis Cluster stores on three different masters.
+func checkCommandsOnThreeMasters(c *resptest.Client) {
+	keys := []string{"a", "b", "c"}
+	for _, key := range keys {
+		g := c.Acquire(key, "CAPACITY", 1, "LEASE", redismode.Forever)
+		c.Want(redismode.Forever, "SEM.RENEW", key, g.Holder)
+		c.Want(1, "SEM.CHECK", key, g.Holder, g.Token)
+		c.Want(nil, "SEM.ACQUIRE", key, "WAIT", 10)
+		c.Want(0, "SEM.CANCEL", key, "unknown")
+		c.Want(0, "SEM.RECONCILE", key)
+		c.Want("[2 1 1]", "SEM.RESIZE", key, 2)
+		if got := fmt.Sprint(c.MustDo("SEM.HOLDERS", key)); !strings.Contains(got, g.Holder) {
+			c.Errorf("holders of %s: got %s, want %s", key, got, g.Holder)
+		}
+	}
+	if got := scanAll(c); !slices.Equal(got, keys) {
+		c.Errorf("SEM.SCAN: got %v, want %v", got, keys)
+	}
+	for _, key := range keys {
+		c.Want(1, "SEM.DELETE", key, "FORCE")
+	}
+}
+
+// scanAll returns the sorted names of all semaphores.
+func scanAll(c *resptest.Client) (names []string) {
+	c.Helper()
+	for cursor := "0"; ; {
+		reply := c.MustDo("SEM.SCAN", cursor)
+		page, ok := reply.([]any)
+		if !ok {
+			c.Fatalf("SEM.SCAN: got %v, want a page", reply)
+		}
+		for _, name := range page[1].([]any) {
+			names = append(names, name.(string))
+		}
+		if cursor = fmt.Sprint(page[0]); cursor == "0" {
+			slices.Sort(names)
+			return names
+		}
+	}
+}

@@ -1,0 +1,153 @@
+package faults
+
+import (
+	"testing"
+
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/redismode"
+	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
+)
+
+// lostWrites is what a server logs when it detects a loss.
+const lostWrites = "Redis has lost acknowledged writes"
+
+// forEachDataLoss runs a subtest for each way in which Redis can lose all its keys.
+func forEachDataLoss(t *testing.T, test func(t *testing.T, r *redisd.Server, loseData func())) {
+	t.Run("FLUSHALL", func(t *testing.T) {
+		t.Parallel()
+		r := redisd.Run(t)
+		test(t, r, func() { r.MustDo(t, "FLUSHALL") })
+	})
+	t.Run("empty restart", func(t *testing.T) {
+		t.Parallel()
+		r := redisd.Run(t)
+		test(t, r, func() { must(t, r.RestartEmpty()) })
+	})
+}
+
+func TestRedisModeDataLossRemovesSemaphore(t *testing.T) {
+	t.Parallel()
+	forEachDataLoss(t, func(t *testing.T, r *redisd.Server, loseData func()) {
+		lock := newHeldLock(t, r.URL())
+		loseData()
+		lock.waiter.WantError("NOSEM")
+		wantLogged(t, lock.server, lostWrites)
+		wantWriteLosses(t, lock.server, 1)
+		lock.holder.Want(0, "SEM.RENEW", "k", "a")
+		lock.holder.Want(0, "SEM.RELEASE", "k", "a")
+		lock.holder.Want(0, "SEM.CHECK", "k", "a", lock.token)
+		wantError(lock.holder, "NOSEM", "SEM.ACQUIRE", "k")
+		wantNewerToken(t, lock.holder.Acquire("k", "CAPACITY", 1), lock.token)
+		redismode.AwaitPermits(t, r, 0, 1)
+	})
+}
+
+func TestRedisModeIdleServerDetectsRestartFromOldSnapshot(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	s := testserver.StartRedisMode(t, r.URL())
+	c := s.Dial()
+	c.Want("OK", "SEM.CREATE", "k", 1)
+	r.MustDo(t, "SAVE")
+	c.Acquire("k", "LEASE", forever)
+
+	must(t, r.Restart())
+
+	wantLogged(t, s, lostWrites)
+	wantWriteLosses(t, s, 1)
+}
+
+func TestRedisModeScriptFlushIsInvisibleToClients(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	l := redismode.StartLoad(t, redismode.StartServers(t, 2, r.URL()), redismode.LoadConfig{Capacity: 2, Clients: 6})
+	for range 10 {
+		r.MustDo(t, "FUNCTION", "FLUSH")
+		l.AwaitGrants(10)
+	}
+	l.Stop()
+	redismode.AwaitPermits(t, r, l.Capacity, 0)
+}
+
+func TestRedisModeDeletedKeys(t *testing.T) {
+	t.Parallel()
+	for key, check := range map[string]func(c *resptest.Client, token int64){
+		"permits": func(*resptest.Client, int64) {}, // the reconciler refills it
+		"holders": func(c *resptest.Client, token int64) {
+			c.Want(forever, "SEM.RENEW", "k", "a", "TOKEN", token) // the reconciler restores b
+		},
+		"meta": func(c *resptest.Client, token int64) {
+			wantError(c, "NOSEM", "SEM.ACQUIRE", "k")
+			c.Want("OK", "SEM.CREATE", "k", 3)
+			c.Want(1, "SEM.CHECK", "k", "a", token)
+		},
+		"grants": func(c *resptest.Client, token int64) {
+			c.Want(0, "SEM.CHECK", "k", "a", token) // a now counts as a raw client
+		},
+	} {
+		t.Run(key, func(t *testing.T) {
+			t.Parallel()
+			r := redisd.Run(t)
+			c := testserver.StartRedisMode(t, r.URL(), "--reconcile-every", "100ms", "--reconcile-grace", "200ms").Dial()
+			g := c.Acquire("k", "CAPACITY", 3, "HOLDER", "a", "LEASE", forever)
+			c.Acquire("k", "HOLDER", "b", "LEASE", forever)
+			redismode.DialRaw(t, r).Want(1, "DEL", "sem:k:"+key)
+
+			check(c, g.Token)
+			redismode.AwaitPermits(t, r, 1, 2)
+			c.Want(1, "SEM.RELEASE", "k", "a")
+			c.Want(1, "SEM.RELEASE", "k", "b")
+			redismode.AwaitPermits(t, r, 3, 0)
+		})
+	}
+}
+
+func TestRedisModeWaiterWithCapacityRecreatesSemaphore(t *testing.T) {
+	t.Parallel()
+	forEachDataLoss(t, func(t *testing.T, r *redisd.Server, loseData func()) {
+		s := testserver.StartRedisMode(t, r.URL())
+		c := s.Dial()
+		c.Want("OK", "SEM.CREATE", "k", 3, "LEASE", 7000, "MAXLEASE", 2*forever, "MAXHOLD", 3*forever, "QUARANTINE", 50, "IDLE", 4*forever)
+		lost := c.Acquire("k", "PERMITS", 3, "LEASE", forever)
+		first, second, third := redismode.Enqueue(t, s, "a", "CAPACITY", 3), redismode.Enqueue(t, s, "b", "CAPACITY", 3), redismode.Enqueue(t, s, "c", "CAPACITY", 3)
+		c.Want("[2 3 0]", "SEM.RESIZE", "k", 2)
+		before := c.Info("k")
+
+		loseData()
+		wantNewerToken(t, first.Granted(), lost.Token)
+		second.Granted()
+		after := c.Info("k")
+		for _, field := range []string{"capacity", "lease_ms", "max_lease_ms", "max_hold_ms", "quarantine_ms", "idle_ms"} {
+			if after[field] != before[field] {
+				t.Errorf("%s: got %d, want %d", field, after[field], before[field])
+			}
+		}
+		c.Want(1, "SEM.RELEASE", "k", "a")
+		third.Granted()
+		c.Want(0, "SEM.RECONCILE", "k")
+		redismode.AwaitPermits(t, r, 0, 2)
+		c.Want("[0 [k]]", "SEM.SCAN", 0)
+	})
+}
+
+func TestRedisModeWaiterWithATemplateRecreatesSemaphore(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	lock := newHeldLock(t, r.URL(), "--default-capacity", "k=5")
+	r.MustDo(t, "FLUSHALL")
+	wantNewerToken(t, lock.waiter.Granted(), lock.token)
+	redismode.AwaitPermits(t, r, 0, 1) // the last known capacity, not that of the template
+}
+
+func TestRedisModeWaiterDoesNotRecreateDeletedSemaphore(t *testing.T) {
+	t.Parallel()
+	servers := redismode.StartServers(t, 2, redisd.Run(t).URL())
+	c := servers[0].Dial()
+	c.Acquire("k", "CAPACITY", 1, "LEASE", forever)
+	local, remote := redismode.Enqueue(t, servers[0], "a", "CAPACITY", 1), redismode.Enqueue(t, servers[1], "b", "CAPACITY", 1)
+	c.Want(1, "SEM.DELETE", "k", "FORCE")
+	local.WantError("NOSEM")
+	remote.WantError("NOSEM")
+	wantError(c, "NOSEM", "SEM.INFO", "k")
+}
