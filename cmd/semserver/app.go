@@ -94,7 +94,6 @@ func (a *app) open() error {
 	registry := httpapi.NewRegistry(version.Name())
 	a.buffers = budget.New(int(min(*a.cfg.maxBufferBytes, math.MaxInt)), a.cfg.log, registry)
 	a.monitor = monitor.New(a.cfg.monitor, registry, a.ready, a.cfg.log)
-	a.wg.Go(func() { a.monitor.WriteEvents(ctx) })
 	a.wg.Go(func() { a.cfg.watchReadiness(ctx, a.ready) })
 	if cert := a.cfg.cert; cert != nil {
 		registry.MustRegister(expiryGauge(cert))

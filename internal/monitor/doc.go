@@ -10,6 +10,5 @@
 // and most events are inferred from them.
 //
 // The server reports each reply to the Monitor, and the backend reports each expired lease (events.go). The Monitor
-// turns them into events, which one goroutine writes to the log. If that goroutine falls behind, or a client floods the log,
-// events are dropped and counted (eventqueue.go). So the log never delays a request.
+// turns them into lines of the log. If the log is too slow, or a client floods it, events are dropped and counted.
 package monitor

@@ -170,32 +170,25 @@ func (m *Monitor) Expired(expiry semaphore.Expiry) {
 
 func (m *Monitor) enabled(level slog.Level) bool { return m.log.Enabled(context.Background(), level) }
 
-// emitFor queues an event that a client has caused.
+// emitFor logs an event that a client has caused.
 func (m *Monitor) emitFor(client semaphore.Client, level slog.Level, message string, args ...any) {
 	m.emit(level, message, append(args, "user", client.User, "address", client.Address)...)
 }
 
-// emit queues an event for WriteEvents. It drops the event if the queue rejects it.
+// emit logs an event, or counts it as dropped.
 func (m *Monitor) emit(level slog.Level, message string, args ...any) {
 	if !m.enabled(level) {
 		return
 	}
-	queued := m.queue.add(newEvent(level, message, args))
-	if !queued {
-		m.dropped.Inc()
-	}
-}
+	event := slog.NewRecord(time.Now(), level, message, 0)
+	event.Add(args...)
 
-// WriteEvents writes events to the log. After ctx has ended, it writes those that are still queued and returns.
-func (m *Monitor) WriteEvents(ctx context.Context) {
-	for ctx.Err() == nil || len(m.queue.events) > 0 {
-		select {
-		case <-ctx.Done():
-		case e := <-m.queue.events:
-			m.queue.done(e)
-			if err := m.log.Handle(ctx, e.record); err != nil {
-				m.dropped.Inc()
-			}
-		}
+	if !m.quota.take(event) {
+		m.dropped.Inc()
+		return
+	}
+	// A slog.Logger would hide the error with which a full queue rejects the line.
+	if err := m.log.Handle(context.Background(), event); err != nil {
+		m.dropped.Inc()
 	}
 }

@@ -58,15 +58,15 @@ type Monitor struct {
 	history   *history
 	nextRead  atomic.Pointer[sharedRead] // the read that runs now, or else the one that will run next
 
-	log     slog.Handler       // only WriteEvents writes to it; other goroutines only check its level
-	queue   *eventQueue        // the events that wait for WriteEvents
+	log     slog.Handler
+	quota   quota
 	dropped prometheus.Counter // events that are missing from the log
 }
 
 // New returns a monitor, and registers its own metrics with registry. The configuration must pass [Config.Validate].
-// ready returns nil while the backend can execute requests, and must not block.
+// ready returns nil while the backend can execute requests, and must not block. Nor may the writer of log.
 //
-// The caller must run [Monitor.WriteEvents] and [Monitor.ReadBackend].
+// The caller must run [Monitor.ReadBackend].
 func New(cfg Config, registry prometheus.Registerer, ready func() error, log *slog.Logger) *Monitor {
 	history := newHistory(cfg)
 	m := &Monitor{
@@ -74,7 +74,6 @@ func New(cfg Config, registry prometheus.Registerer, ready func() error, log *sl
 		selection: newSelection(cfg, history.deselect),
 		history:   history,
 		log:       log.Handler(),
-		queue:     newEventQueue(),
 		dropped: promauto.With(registry).NewCounter(prometheus.CounterOpts{
 			Name: "semserver_events_dropped_total",
 			Help: "Events that are missing from the log because it was too slow, or because there were too many of one kind.",

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -22,7 +21,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// fixture is a monitor on an in-memory backend. Nothing writes its events.
+// fixture is a monitor on an in-memory backend.
 type fixture struct {
 	*Monitor
 	t        *testing.T
@@ -277,13 +276,6 @@ func TestScrapeFailsIfOneSemaphoreCannotBeRead(t *testing.T) {
 	})
 }
 
-// writeEvents writes the events that are queued.
-func (f *fixture) writeEvents() {
-	ctx, cancel := context.WithCancel(f.t.Context())
-	cancel()
-	f.WriteEvents(ctx)
-}
-
 func TestOnlyAForcedReleaseIsLoggedAtInfo(t *testing.T) {
 	released := semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{Token: 7, Label: "nightly"}}
 	for name, c := range map[string]struct {
@@ -299,7 +291,6 @@ func TestOnlyAForcedReleaseIsLoggedAtInfo(t *testing.T) {
 	} {
 		run(t, Config{}, func(f *fixture) {
 			f.Replied(semaphore.Client{}, c.request, c.reply, 0)
-			f.writeEvents()
 			if got := f.output.Count(`semaphore="" holder="" token=7 label=nightly`); got != c.want {
 				f.t.Errorf("%s: got %d lines, want %d", name, got, c.want)
 			}
@@ -313,7 +304,6 @@ func TestEventsHaveTheRealCostAndThePausedGroup(t *testing.T) {
 		f.Replied(semaphore.Client{}, semaphore.Release{Force: true, Cost: semaphore.SomeInt(0)}, reply, 0)
 		f.Replied(semaphore.Client{}, semaphore.Pause{Group: "acme", HasGroup: true}, reply, 0)
 		f.Replied(semaphore.Client{}, semaphore.Pause{}, reply, 0)
-		f.writeEvents()
 		for _, want := range []string{`label="" cost=0 user`, "paused_ms=1 group=acme user", "paused_ms=1 user"} {
 			if got := f.output.Count(want); got != 1 {
 				f.t.Errorf("got %d lines with %q, want 1", got, want)
@@ -322,39 +312,17 @@ func TestEventsHaveTheRealCostAndThePausedGroup(t *testing.T) {
 	})
 }
 
-func TestSlowLogDropsEventsAndShutdownWritesTheRest(t *testing.T) {
-	run(t, Config{}, func(f *fixture) {
-		for range maxQueuedEvents + 7 {
-			f.Expired(semaphore.Expiry{})
-		}
-		f.wantScrape(0, "dropped_total 7")
-		f.writeEvents()
-		if got := f.output.Count("lease expired"); got != maxQueuedEvents {
-			f.t.Errorf("%d lines, want %d", got, maxQueuedEvents)
-		}
-	})
-}
-
-// floodLog reports expiries with long texts, three times as many as fit into the queue or the quota.
-func (f *fixture) floodLog(afterEach func()) {
+// floodLog reports expiries with long texts, three times as many as fit into the quota.
+func (f *fixture) floodLog() {
 	long := strings.Repeat("x", 1<<20)
 	for range 3 * quotaBytes / len(long) {
 		f.Expired(semaphore.Expiry{Label: long})
-		afterEach()
 	}
-}
-
-func TestQueuedEventsAreLimitedInBytes(t *testing.T) {
-	run(t, Config{}, func(f *fixture) {
-		f.floodLog(func() { time.Sleep(quotaPeriod) })
-
-		f.wantScrape(0, "dropped_total 33")
-	})
 }
 
 func TestFloodOfOneKindOfEventIsLimitedAndHidesNoOther(t *testing.T) {
 	run(t, Config{}, func(f *fixture) {
-		f.floodLog(f.writeEvents)
+		f.floodLog()
 		f.wantScrape(0, "dropped_total 33")
 
 		f.Expired(semaphore.Expiry{Deleted: true, Label: strings.Repeat("x", 1<<20)})
