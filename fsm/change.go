@@ -6,7 +6,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// This file serves a node's history of recent events (package monitor). Nothing in it affects the state.
+// This file serves a node's history of recent events (package history). Nothing in it affects the state.
 
 // report adds a change to the result of the entry. Unlike a reply, it is computed on every node.
 func (s *State) report(change semaphore.Change) {

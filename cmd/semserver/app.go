@@ -17,7 +17,7 @@ import (
 	"github.com/semserver/semserver/cmd/internal/startup"
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/httpapi"
-	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/metrics"
 	"github.com/semserver/semserver/internal/version"
 	"github.com/semserver/semserver/server"
 )
@@ -44,11 +44,11 @@ type app struct {
 	https *listener
 
 	// open sets these fields in order. If open fails, shutdown stops the components that are not nil.
-	buffers *budget.Budget // shared by the Redis port and the HTTP port
-	monitor *monitor.Monitor
-	api     *httpapi.Server
-	backend backend
-	server  *server.Server
+	buffers   *budget.Budget // shared by the Redis port and the HTTP port
+	observers *observers
+	api       *httpapi.Server
+	backend   backend
+	server    *server.Server
 
 	// started is true once clients can connect.
 	//
@@ -56,7 +56,7 @@ type app struct {
 	started atomic.Bool
 
 	wg     sync.WaitGroup     // counts all goroutines of the app
-	cancel context.CancelFunc // stops the watchers and the monitor
+	cancel context.CancelFunc // stops the watchers and the exporter
 	failed chan error         // holds the first fatal error
 }
 
@@ -93,7 +93,7 @@ func (a *app) open() error {
 
 	registry := httpapi.NewRegistry(version.Name())
 	a.buffers = budget.New(int(min(*a.cfg.maxBufferBytes, math.MaxInt)), a.cfg.log, registry)
-	a.monitor = monitor.New(a.cfg.monitor, registry, a.ready, a.cfg.log)
+	a.observers = newObservers(a.cfg, registry, a.ready)
 	a.wg.Go(func() { a.cfg.watchReadiness(ctx, a.ready) })
 	if cert := a.cfg.cert; cert != nil {
 		registry.MustRegister(expiryGauge(cert))
@@ -110,11 +110,12 @@ func (a *app) open() error {
 		return err
 	}
 	backend := a.backend
-	var sampled monitor.Reader = backend
+	var sampled metrics.Reader = backend
 	if node, ok := backend.(*cluster.Node); ok {
 		sampled = node.Local() // ordinary reads would keep an idle cluster writing to its log
 	}
-	a.wg.Go(func() { a.monitor.ReadBackend(ctx, backend, sampled) })
+	sampling := a.observers.history.Sampling(sampled)
+	a.wg.Go(func() { a.observers.exporter.ReadBackend(ctx, backend, sampling) })
 
 	return a.serveClients(registry, serverConfig)
 }
@@ -145,7 +146,8 @@ func (a *app) serveHTTP(registry prometheus.Gatherer) {
 	a.api = httpapi.New(httpapi.Config{
 		Ready:           a.ready,
 		Metrics:         registry,
-		Monitor:         a.monitor,
+		Exporter:        a.observers.exporter,
+		History:         a.observers.history,
 		Buffers:         a.buffers,
 		Logger:          a.cfg.log,
 		RedisMode:       a.cfg.redisMode(),
@@ -171,7 +173,7 @@ func (a *app) serveClients(registry prometheus.Registerer, cfg server.Config) er
 	cfg.Metrics = server.NewMetrics(registry)
 	cfg.Buffers = a.buffers
 	cfg.Ready = a.backend.Ready
-	cfg.Observer = a.monitor
+	cfg.Observer = a.observers
 	a.server = server.New(a.backend, cfg)
 	a.wg.Go(a.server.WatchUsers)
 	a.api.Attach(a.server)

@@ -37,8 +37,8 @@ func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.C
 		cfg.ClientAdvertise = a.clientAddress()
 	}
 	cfg.Metrics = cluster.NewMetrics(registry)
-	cfg.Expired = a.monitor.Expired
-	cfg.Applied = a.monitor.Applied
+	cfg.Expired = a.observers.Expired
+	cfg.Applied = a.observers.history.Applied
 	cfg.Stopped = a.fail
 	cfg.Fatal = func(err error) { a.cfg.exit(logExit(a.cfg.log, err)) }
 
@@ -59,7 +59,7 @@ func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.C
 func (a *app) openRedis(registry prometheus.Registerer, serverConfig *server.Config) error {
 	cfg := a.cfg.redis
 	cfg.Metrics = redisbackend.NewMetrics(registry)
-	cfg.Expired = a.monitor.Expired
+	cfg.Expired = a.observers.Expired
 
 	engine, err := redisbackend.Open(cfg)
 	if err != nil {

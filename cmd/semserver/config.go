@@ -12,9 +12,11 @@ import (
 
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/cmd/internal/semfile"
+	"github.com/semserver/semserver/cmd/semserver/internal/eventlog"
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/filewatch"
-	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/history"
+	"github.com/semserver/semserver/internal/metrics"
 	"github.com/semserver/semserver/internal/version"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/server"
@@ -32,7 +34,8 @@ type config struct {
 	server  server.Config
 	cluster cluster.Config
 	redis   redisbackend.Config
-	monitor monitor.Config
+	metrics metrics.Config
+	history history.Config
 
 	// The other flags, which this package uses itself.
 	help            bool
@@ -85,7 +88,7 @@ func defaultConfig() *config {
 		server:          server.DefaultConfig(),
 		cluster:         cluster.DefaultConfig(),
 		redis:           redisbackend.DefaultConfig(redisbackend.Target{}),
-		monitor:         monitor.DefaultConfig(),
+		metrics:         metrics.DefaultConfig(),
 		logFormat:       "text",
 		logLevel:        "info",
 		listen:          "127.0.0.1:7360",
@@ -124,7 +127,8 @@ func (c *config) validate() error {
 	steps := []func() error{
 		c.completeBackend,
 		c.completeServer,
-		c.completeMonitor,
+		c.metrics.Validate,
+		c.completeHistory,
 		c.checkGrafanaURL,
 		c.checkBufferLimit,
 		c.checkAddresses,
@@ -137,17 +141,17 @@ func (c *config) validate() error {
 	return nil
 }
 
-func (c *config) completeMonitor() error {
-	c.monitor.InferChanges = c.redisMode()
+func (c *config) completeHistory() error {
+	c.history.InferChanges = c.redisMode()
 	switch {
 	case c.historyInterval != nil:
-		c.monitor.HistoryInterval = *c.historyInterval
+		c.history.Interval = *c.historyInterval
 	case c.redisMode():
-		c.monitor.HistoryInterval = 30 * time.Second // each sample is a call of the user's Redis
+		c.history.Interval = 30 * time.Second // each sample is a call of the user's Redis
 	default:
-		c.monitor.HistoryInterval = 10 * time.Second
+		c.history.Interval = 10 * time.Second
 	}
-	return c.monitor.Validate()
+	return c.history.Validate()
 }
 
 // checkGrafanaURL accepts only a URL that the console can show to every user as a link.
@@ -170,7 +174,7 @@ func (c *config) checkGrafanaURL() error {
 func parseLevel(name string) slog.Level {
 	levels := map[string]slog.Level{
 		"debug": slog.LevelDebug,
-		"grant": monitor.LevelGrant,
+		"grant": eventlog.LevelGrant,
 		"info":  slog.LevelInfo,
 		"warn":  slog.LevelWarn,
 		"error": slog.LevelError,
@@ -188,9 +192,9 @@ func (c *config) newLogger(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, options))
 }
 
-// nameGrantLevel prints monitor.LevelGrant by its name. slog would print it as an offset from DEBUG.
+// nameGrantLevel prints eventlog.LevelGrant by its name. slog would print it as an offset from DEBUG.
 func nameGrantLevel(_ []string, a slog.Attr) slog.Attr {
-	if a.Key == slog.LevelKey && a.Value.Any() == monitor.LevelGrant {
+	if a.Key == slog.LevelKey && a.Value.Any() == eventlog.LevelGrant {
 		return slog.String(a.Key, "GRANT")
 	}
 	return a

@@ -18,7 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/history"
+	"github.com/semserver/semserver/internal/metrics"
 	"github.com/semserver/semserver/internal/testing/membackend"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
@@ -91,11 +92,12 @@ func newUnconnectedFixture(t *testing.T, acl string, options ...func(*Config)) *
 	cfg.Metrics = server.NewMetrics(registry)
 	apiConfig := newConfig(new(backend).Ready, registry)
 	apiConfig.MaxConns = 8
-	apiConfig.Monitor = monitor.New(monitor.DefaultConfig(), registry, apiConfig.Ready, cfg.Logger)
+	apiConfig.Exporter = metrics.New(metrics.DefaultConfig(), apiConfig.Ready)
+	apiConfig.History = history.New(history.Config{}, apiConfig.Exporter)
 	for _, option := range options {
 		option(&apiConfig)
 	}
-	go apiConfig.Monitor.ReadBackend(t.Context(), f, nil)
+	go apiConfig.Exporter.ReadBackend(t.Context(), f, nil)
 
 	s := New(apiConfig)
 	f.commands = server.New(f, cfg)

@@ -4,16 +4,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/history"
 	"github.com/semserver/semserver/semaphore"
 )
 
 func TestHistoryShowsOnlyWhatTheUserMayRead(t *testing.T) {
 	const summary = "Authorization: Bearer summary:s"
 	f := newFixture(t, users+"user summary on >s ~* +sem.info\n", func(cfg *Config) {
-		cfg.Monitor = monitor.New(monitor.Config{Limit: 10, HistoryInterval: time.Hour}, nil, func() error { return errDraining }, cfg.Logger)
+		cfg.History = history.New(history.Config{Interval: time.Hour}, cfg.Exporter)
 	})
-	f.api.cfg.Monitor.Applied(time.Now(),
+	f.api.cfg.History.Applied(time.Now(),
 		[]semaphore.Expiry{{Key: "s", Holder: "job-1", Label: "nightly", Group: "acme"}},
 		[]semaphore.Change{{Kind: semaphore.ChangePaused, Key: "s", Group: "other", HasGroup: true}})
 

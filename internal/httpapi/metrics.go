@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"github.com/semserver/semserver/internal/acl"
-	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/metrics"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -51,9 +51,9 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	}
 
 	// Everyone else gets the zero snapshot. It reports a failed scrape, so that an alert tells the operator.
-	var snapshot monitor.Snapshot
+	var snapshot metrics.Snapshot
 	if user.CanRun("sem.info") {
-		snapshot = s.cfg.Monitor.Scrape()
+		snapshot = s.cfg.Exporter.Scrape()
 	}
 
 	resp := s.scrapes.run(r, user.Name, func() response { return s.metricsResponse(r, user, snapshot) })
@@ -62,14 +62,14 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 
 // metricsResponse encodes the server's own metrics, and those of the semaphores that user may read. It does not compress
 // them: with 1,000 semaphores, gzip would add more than half to the CPU time of a scrape.
-func (s *Server) metricsResponse(r *http.Request, user *acl.User, snapshot monitor.Snapshot) response {
+func (s *Server) metricsResponse(r *http.Request, user *acl.User, snapshot metrics.Snapshot) response {
 	families, err := s.cfg.Metrics.Gather()
 	if err != nil {
 		// Gather has still returned the other metrics.
 		s.warnings.Warn("cannot gather some metrics", "error", err)
 	}
 	mayRead := func(key string) bool { return user.CanAccessKey([]byte(key), acl.Read) }
-	families = append(families, s.cfg.Monitor.Families(snapshot, mayRead)...)
+	families = append(families, s.cfg.Exporter.Families(snapshot, mayRead)...)
 
 	format := expfmt.NegotiateAccept(r.Header, expfmt.DefaultAcceptedFormats()...)
 	var body bytes.Buffer

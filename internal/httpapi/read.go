@@ -317,7 +317,7 @@ func (s *Server) getHistory(r *request) response {
 	if err := r.session.Authorize("SEM.INFO", r.key()); err != nil {
 		return errorResponse(err)
 	}
-	history := s.cfg.Monitor.History(r.key())
+	history := s.cfg.History.Of(r.key())
 	history.Events = redactEvents(history.Events, r.permissions(r.key()))
 	return okResponse(history)
 }

@@ -15,9 +15,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/history"
 	"github.com/semserver/semserver/internal/httpapi/console"
 	"github.com/semserver/semserver/internal/loglimit"
-	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/metrics"
 	"github.com/semserver/semserver/internal/tlslimit"
 	"github.com/semserver/semserver/server"
 )
@@ -44,8 +45,9 @@ type Config struct {
 	Ready func() error
 	// Metrics has the server's own metrics. Anyone may gather them, so that must not use the backend.
 	Metrics prometheus.Gatherer
-	// Monitor has the metrics and the history of each semaphore.
-	Monitor *monitor.Monitor
+	// Exporter has the metrics of each semaphore, and History has its recent samples and events.
+	Exporter *metrics.Exporter
+	History  *history.History
 	// Buffers limits the memory of unread responses and of large, unfinished request bodies.
 	Buffers *budget.Budget
 	// Logger receives the errors of net/http and of scrapes.

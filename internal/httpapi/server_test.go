@@ -18,7 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/semserver/semserver/internal/budget"
-	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/metrics"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/internal/tlslimit"
 )
@@ -31,12 +31,12 @@ type backend struct{ err error }
 func (e *backend) Ready() error { return e.err }
 
 // newConfig returns a configuration without metrics per semaphore.
-func newConfig(ready func() error, metrics prometheus.Gatherer) Config {
+func newConfig(ready func() error, registry prometheus.Gatherer) Config {
 	log := slog.New(slog.DiscardHandler)
 	return Config{
 		Ready:    ready,
-		Metrics:  metrics,
-		Monitor:  monitor.New(monitor.Config{}, nil, ready, log),
+		Metrics:  registry,
+		Exporter: metrics.New(metrics.Config{}, ready),
 		Buffers:  budget.New(budget.DefaultLimit, log, nil),
 		Logger:   log,
 		MaxConns: DefaultMaxConns,

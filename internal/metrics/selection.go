@@ -1,4 +1,4 @@
-package monitor
+package metrics
 
 import (
 	"cmp"
@@ -34,12 +34,12 @@ const (
 // Once the selection is full, a busy semaphore replaces the one that has been idle longest, as in an LRU cache. A busy
 // semaphore is never replaced, so its series have no gaps.
 //
-// Any goroutine may call find, matches and noteUse. Only Monitor.ReadBackend may call the other methods.
+// Any goroutine may call find, matches and noteUse. Only Exporter.ReadBackend may call the other methods.
 type selection struct {
 	patterns []*glob.Glob // if empty, every key matches
 	limit    int          // the maximum length of list
 
-	onRemove func(key string) // called for each semaphore that leaves the selection
+	onRemove func(key string, deleted bool) // Sampling.Removed, or nil
 
 	// Invariant: list and byKey have the same elements.
 	list  []*series // in the order of discovery
@@ -52,14 +52,14 @@ type selection struct {
 	// used is a sample of the omitted semaphores that this server's clients have used since the last scrape. The scan
 	// alone would take hours to find a busy semaphore among a million, and would miss one whose permits are held briefly.
 	used       chan string
-	hasOmitted atomic.Bool // omitted > 0, for noteUse
+	hasOmitted atomic.Bool // omitted > 0, for other goroutines
 
 	periodStart  time.Time // of the current replacementPeriod
 	replacements int       // since periodStart
 }
 
-func newSelection(cfg Config, onRemove func(key string)) *selection {
-	s := &selection{limit: cfg.Limit, onRemove: onRemove, used: make(chan string, maxUsed)}
+func newSelection(cfg Config) *selection {
+	s := &selection{limit: cfg.Limit, used: make(chan string, maxUsed)}
 	for _, p := range cfg.Patterns {
 		s.patterns = append(s.patterns, glob.Compile(p))
 	}
@@ -160,7 +160,7 @@ func (s *selection) replaceIdle(backend Reader, skipped []string, now time.Time)
 
 	busy := s.findBusy(backend, skipped, used)
 	for i := range min(room, len(busy)) {
-		s.remove(idle[i])
+		s.remove(idle[i], false)
 		s.replacements++
 
 		added := s.add(busy[i].Name)
@@ -235,8 +235,10 @@ func (s *selection) add(key string) *series {
 	return added
 }
 
-func (s *selection) remove(removed *series) {
+func (s *selection) remove(removed *series, deleted bool) {
 	s.list = slices.DeleteFunc(s.list, func(other *series) bool { return other == removed })
 	s.byKey.Delete(removed.key)
-	s.onRemove(removed.key)
+	if s.onRemove != nil {
+		s.onRemove(removed.key, deleted)
+	}
 }

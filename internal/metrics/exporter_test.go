@@ -1,8 +1,7 @@
-package monitor
+package metrics
 
 import (
 	"fmt"
-	"log/slog"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -12,29 +11,27 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/semserver/semserver/internal/testing/membackend"
-	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
-// fixture is a monitor on an in-memory backend.
+// fixture is an exporter on an in-memory backend.
 type fixture struct {
-	*Monitor
-	t        *testing.T
-	registry *prometheus.Registry
-	backend  semaphore.Backend
-	output   testutil.LogBuffer
+	*Exporter
+	t       *testing.T
+	backend semaphore.Backend
 }
 
 // newFixture does not serve scrapes yet.
 func newFixture(t *testing.T, cfg Config) *fixture {
-	f := &fixture{t: t, registry: prometheus.NewRegistry(), backend: membackend.New(t, semaphore.DefaultLimits())}
-	f.Monitor = New(cfg, f.registry, func() error { return nil }, slog.New(slog.NewTextHandler(&f.output, nil)))
-	return f
+	return &fixture{
+		Exporter: New(cfg, func() error { return nil }),
+		t:        t,
+		backend:  membackend.New(t, semaphore.DefaultLimits()),
+	}
 }
 
 func run(t *testing.T, cfg Config, test func(f *fixture)) {
@@ -48,8 +45,7 @@ func run(t *testing.T, cfg Config, test func(f *fixture)) {
 
 // Gather scrapes with access to all semaphores.
 func (f *fixture) Gather() ([]*dto.MetricFamily, error) {
-	families, err := f.registry.Gather()
-	return append(families, f.Families(f.Scrape(), func(string) bool { return true })...), err
+	return f.Families(f.Scrape(), func(string) bool { return true }), nil
 }
 
 func (f *fixture) do(requests ...semaphore.Request) { f.backend.Do(requests) }
@@ -129,9 +125,9 @@ func TestWaitsAndFullQueuesAreCounted(t *testing.T) {
 		f.create("s")
 		f.wantScrape(1)
 		for _, r := range []semaphore.Acquire{{Key: "s"}, {Key: "unknown"}} {
-			f.Replied(semaphore.Client{}, r, semaphore.Reply{}, 2*time.Second)
-			f.Replied(semaphore.Client{}, r, semaphore.Reply{Err: semaphore.Errorf(semaphore.CodeQueueFull, "full")}, 0)
-			f.Replied(semaphore.Client{}, r, semaphore.Reply{Err: semaphore.ErrDown}, 0)
+			f.Replied(r, semaphore.Reply{}, 2*time.Second)
+			f.Replied(r, semaphore.Reply{Err: semaphore.Errorf(semaphore.CodeQueueFull, "full")}, 0)
+			f.Replied(r, semaphore.Reply{Err: semaphore.ErrDown}, 0)
 		}
 		f.wantScrape(1, `le="1"} 0`, `le="5"} 1`, `queue_full_total{semaphore="s"} 1`)
 	})
@@ -248,7 +244,7 @@ func TestScrapeReturnsWhileTheBackendIsStuck(t *testing.T) {
 		f := newFixture(t, DefaultConfig())
 		go f.ReadBackend(t.Context(), stuckBackend{done: t.Context().Done()}, nil)
 		for range 2 {
-			f.wantScrape(0, "scrape_success 0", "dropped_total 0")
+			f.wantScrape(0, "scrape_success 0")
 		}
 	})
 }
@@ -273,62 +269,6 @@ func TestScrapeFailsIfOneSemaphoreCannotBeRead(t *testing.T) {
 		f.create("s", "broken")
 
 		f.wantScrape(1, `capacity{semaphore="s"} 3`, "scrape_success 0")
-	})
-}
-
-func TestOnlyAForcedReleaseIsLoggedAtInfo(t *testing.T) {
-	released := semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{Token: 7, Label: "nightly"}}
-	for name, c := range map[string]struct {
-		request semaphore.Release
-		reply   semaphore.Reply
-		want    int
-	}{
-		"forced":                {semaphore.Release{Force: true}, released, 1},
-		"forced with the token": {semaphore.Release{Force: true, Token: 7}, released, 1},
-		"own with a label":      {semaphore.Release{}, released, 0},
-		"own with the token":    {semaphore.Release{Token: 7}, semaphore.Reply{Value: semaphore.Number(1)}, 0},
-		"nothing released":      {semaphore.Release{Force: true}, semaphore.Reply{Value: semaphore.Number(0)}, 0},
-	} {
-		run(t, Config{}, func(f *fixture) {
-			f.Replied(semaphore.Client{}, c.request, c.reply, 0)
-			if got := f.output.Count(`semaphore="" holder="" token=7 label=nightly`); got != c.want {
-				f.t.Errorf("%s: got %d lines, want %d", name, got, c.want)
-			}
-		})
-	}
-}
-
-func TestEventsHaveTheRealCostAndThePausedGroup(t *testing.T) {
-	run(t, Config{}, func(f *fixture) {
-		reply := semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{}}
-		f.Replied(semaphore.Client{}, semaphore.Release{Force: true, Cost: semaphore.SomeInt(0)}, reply, 0)
-		f.Replied(semaphore.Client{}, semaphore.Pause{Group: "acme", HasGroup: true}, reply, 0)
-		f.Replied(semaphore.Client{}, semaphore.Pause{}, reply, 0)
-		for _, want := range []string{`label="" cost=0 user`, "paused_ms=1 group=acme user", "paused_ms=1 user"} {
-			if got := f.output.Count(want); got != 1 {
-				f.t.Errorf("got %d lines with %q, want 1", got, want)
-			}
-		}
-	})
-}
-
-// floodLog reports expiries with long texts, three times as many as fit into the quota.
-func (f *fixture) floodLog() {
-	long := strings.Repeat("x", 1<<20)
-	for range 3 * quotaBytes / len(long) {
-		f.Expired(semaphore.Expiry{Label: long})
-	}
-}
-
-func TestFloodOfOneKindOfEventIsLimitedAndHidesNoOther(t *testing.T) {
-	run(t, Config{}, func(f *fixture) {
-		f.floodLog()
-		f.wantScrape(0, "dropped_total 33")
-
-		f.Expired(semaphore.Expiry{Deleted: true, Label: strings.Repeat("x", 1<<20)})
-		time.Sleep(quotaPeriod)
-		f.Expired(semaphore.Expiry{Label: strings.Repeat("x", 1<<20)})
-		f.wantScrape(0, "dropped_total 33")
 	})
 }
 

@@ -1,4 +1,4 @@
-package monitor
+package eventlog
 
 import (
 	"log/slog"

@@ -1,4 +1,4 @@
-package monitor
+package metrics
 
 import (
 	"context"
@@ -48,13 +48,13 @@ func newSharedRead() *sharedRead {
 // Scrape waits for the next read of the backend, and returns its result. It gives up after a few seconds.
 //
 // A cache would bound the work too, but it would return old values, and would not slow down a client that scrapes in a loop.
-func (m *Monitor) Scrape() Snapshot {
-	if m.selection.limit == 0 || m.ready() != nil {
+func (e *Exporter) Scrape() Snapshot {
+	if e.selection.limit == 0 || e.ready() != nil {
 		return Snapshot{}
 	}
 
 	// The read runs in ReadBackend, because Backend.Do cannot be canceled.
-	read := m.nextRead.Load()
+	read := e.nextRead.Load()
 	select {
 	case read.wanted <- struct{}{}:
 	default: // another scrape has asked already
@@ -73,24 +73,44 @@ type Reader interface {
 	Do(requests []semaphore.Request) []semaphore.Reply
 }
 
-// ReadBackend reads the backend whenever a scrape waits, with a pause after each read. It returns when ctx ends.
-//
-// It also reads the history's samples from sampled. That reader gets only Inspect and Scan requests, and may be stale.
-func (m *Monitor) ReadBackend(ctx context.Context, backend, sampled Reader) {
-	sampleDue := m.nextSample()
+// Sampling asks for the state of the selected semaphores at regular times, also when nobody scrapes. Only the goroutine
+// of [Exporter.ReadBackend] calls the functions, so the samples and the removals arrive in order.
+type Sampling struct {
+	// Reader gets only Inspect and Scan requests, and may be stale.
+	Reader Reader
+	// InspectSkipped also looks for busy semaphores among hundreds that are not selected, as a scrape does.
+	InspectSkipped bool
+
+	// Next returns a channel that receives when the next round of samples is due.
+	Next func() <-chan time.Time
+	// Sampled receives the state of a selected semaphore.
+	Sampled func(key string, info *semaphore.Info, readAt time.Time)
+	// Removed is called when a semaphore leaves the selection, because it was deleted or else replaced by a busier one.
+	Removed func(key string, deleted bool)
+}
+
+// ReadBackend reads the backend whenever a scrape waits, with a pause after each read. It also takes samples, unless
+// sampling is nil. It returns when ctx ends.
+func (e *Exporter) ReadBackend(ctx context.Context, backend Reader, sampling *Sampling) {
+	var sampleDue <-chan time.Time
+	if sampling != nil {
+		e.selection.onRemove = sampling.Removed
+		sampleDue = sampling.Next()
+	}
+
 	for {
-		read := m.nextRead.Load()
+		read := e.nextRead.Load()
 		select {
 		case <-ctx.Done():
 			return
 
 		case <-sampleDue:
-			m.sample(sampled)
-			sampleDue = m.nextSample()
+			e.sample(sampling)
+			sampleDue = sampling.Next()
 
 		case <-read.wanted:
-			read.snapshot = m.read(backend)
-			m.nextRead.Store(newSharedRead())
+			read.snapshot = e.read(backend)
+			e.nextRead.Store(newSharedRead())
 			close(read.done)
 
 			select {
@@ -101,34 +121,21 @@ func (m *Monitor) ReadBackend(ctx context.Context, backend, sampled Reader) {
 	}
 }
 
-// nextSample returns a channel that receives when the history's next slot has begun, or nil without a history.
-func (m *Monitor) nextSample() <-chan time.Time {
-	if !m.keepsHistory() {
-		return nil
-	}
-	// The margin keeps a wall clock that is being slowed down from putting two samples into one slot.
-	const margin = 10 * time.Millisecond
-	slot := time.UnixMilli(m.history.slotOf(time.Now()))
-	return time.After(time.Until(slot.Add(m.history.interval + margin)))
-}
-
-// sample adds the selected semaphores to the history. A server that is not ready leaves a gap, because what it could
+// sample takes one round of samples. A server that is not ready leaves a gap, because what it could
 // read may be long out of date.
-func (m *Monitor) sample(backend Reader) {
-	if m.ready() != nil {
+func (e *Exporter) sample(sampling *Sampling) {
+	if e.ready() != nil {
 		return
 	}
 
-	// In Redis mode, every Inspect is a call of the user's Redis, and nobody may ever look at the result.
-	inspectSkipped := !m.history.infers
-	for _, s := range m.observe(backend, inspectSkipped).samples {
-		m.history.addSample(s.series.key, s.info, s.series.observedAt)
+	for _, s := range e.observe(sampling.Reader, sampling.InspectSkipped).samples {
+		sampling.Sampled(s.series.key, s.info, s.series.observedAt)
 	}
 }
 
 // read returns all that a scrape needs.
-func (m *Monitor) read(backend Reader) Snapshot {
-	result := m.observe(backend, true)
+func (e *Exporter) read(backend Reader) Snapshot {
+	result := e.observe(backend, true)
 	if err := readOldestGrants(backend, result.samples); err != nil {
 		result.complete = false
 	}
@@ -137,24 +144,23 @@ func (m *Monitor) read(backend Reader) Snapshot {
 
 // observe updates the selection, and inspects the selected semaphores. With inspectSkipped, it looks for busy semaphores
 // among hundreds of others too. Without, it considers only those that this server's clients have used.
-func (m *Monitor) observe(backend Reader, inspectSkipped bool) Snapshot {
-	skipped, err := m.selection.discover(backend)
+func (e *Exporter) observe(backend Reader, inspectSkipped bool) Snapshot {
+	skipped, err := e.selection.discover(backend)
 	if err != nil {
 		return Snapshot{}
 	}
 	if !inspectSkipped {
 		skipped = nil
 	}
-	result := Snapshot{omitted: m.selection.omitted, complete: true}
+	result := Snapshot{omitted: e.selection.omitted, complete: true}
 
 	now := time.Now()
-	keys := m.selection.keys()
+	keys := e.selection.keys()
 	for i, reply := range inspect(backend, keys) {
-		s := m.selection.find(keys[i])
+		s := e.selection.find(keys[i])
 		switch {
 		case errors.Is(reply.Err, semaphore.ErrNoSemaphore):
-			m.history.noteMissing(s.key, now)
-			m.selection.remove(s)
+			e.selection.remove(s, true)
 		case reply.Err != nil:
 			result.complete = false
 		default:
@@ -164,10 +170,10 @@ func (m *Monitor) observe(backend Reader, inspectSkipped bool) Snapshot {
 
 	// Without all replies, a busy semaphore could be mistaken for an idle one.
 	if result.complete {
-		m.selection.replaceIdle(backend, skipped, now)
+		e.selection.replaceIdle(backend, skipped, now)
 	}
 
-	for _, s := range m.selection.list {
+	for _, s := range e.selection.list {
 		if s.observedAt.Equal(now) {
 			result.samples = append(result.samples, sample{series: s, info: s.info})
 		}

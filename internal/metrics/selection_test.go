@@ -1,4 +1,4 @@
-package monitor
+package metrics
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// hold takes a permit at another server, so the monitor does not see the request.
+// hold takes a permit at another server, so the exporter does not see the request.
 func (f *fixture) hold(key string) {
 	f.do(semaphore.Acquire{Key: key, Create: true, Capacity: 3, Holder: "h", Permits: 1, Lease: time.Hour})
 }
@@ -17,7 +17,7 @@ func (f *fixture) hold(key string) {
 // use takes a permit at this server, and releases it.
 func (f *fixture) use(key string) {
 	f.hold(key)
-	f.Replied(semaphore.Client{}, semaphore.Acquire{Key: key}, semaphore.Reply{}, 0)
+	f.Replied(semaphore.Acquire{Key: key}, semaphore.Reply{}, 0)
 	f.do(semaphore.Release{Key: key, Holder: "h"})
 }
 

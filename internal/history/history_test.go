@@ -1,4 +1,4 @@
-package monitor
+package history
 
 import (
 	"encoding/json"
@@ -12,34 +12,56 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/internal/metrics"
+	"github.com/semserver/semserver/internal/testing/membackend"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
 )
 
 const testInterval = 10 * time.Second
 
-func historyConfig() Config {
-	cfg := DefaultConfig()
-	cfg.HistoryInterval = testInterval
-	return cfg
+// fixture is a history of an in-memory backend.
+type fixture struct {
+	*History
+	t       *testing.T
+	backend semaphore.Backend
+	down    atomic.Bool // the server is not ready
 }
 
-// withHistory runs a test that begins halfway between two samples. While down is set, the server is not ready.
-func withHistory(t *testing.T, cfg Config, test func(f *fixture, down *atomic.Bool)) {
+// newFixture does not take samples yet.
+func newFixture(t *testing.T, cfg Config, selection metrics.Config) *fixture {
+	f := &fixture{t: t, backend: membackend.New(t, semaphore.DefaultLimits())}
+	ready := func() error {
+		if f.down.Load() {
+			return errors.New("no leader")
+		}
+		return nil
+	}
+	f.History = New(cfg, metrics.New(selection, ready))
+	return f
+}
+
+func (f *fixture) startSampling(reader metrics.Reader) {
+	go f.exporter.ReadBackend(f.t.Context(), nil, f.Sampling(reader)) // only a scrape would use the first reader
+}
+
+// run runs a test that begins halfway between two samples.
+func run(t *testing.T, cfg Config, selection metrics.Config, test func(f *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, cfg)
-		var down atomic.Bool
-		f.ready = func() error {
-			if down.Load() {
-				return errors.New("no leader")
-			}
-			return nil
-		}
-		go f.ReadBackend(t.Context(), nil, f.backend) // without a scrape, the first reader is never used
+		f := newFixture(t, cfg, selection)
+		f.startSampling(f.backend)
 		time.Sleep(testInterval / 2)
-		test(f, &down)
+		test(f)
 	})
+}
+
+func (f *fixture) do(requests ...semaphore.Request) { f.backend.Do(requests) }
+
+func (f *fixture) create(keys ...string) {
+	for _, key := range keys {
+		f.do(semaphore.Create{Key: key, Capacity: 3})
+	}
 }
 
 // wantJSON checks the JSON form of samples or events, whose times it shows as seconds since the start of the history.
@@ -56,7 +78,7 @@ func (f *fixture) wantJSON(items any, want ...string) {
 
 	var got []string
 	for _, object := range objects {
-		seconds := (int64(object["time_ms"].(float64)) - f.history.since.UnixMilli()) / 1000
+		seconds := (int64(object["time_ms"].(float64)) - f.since.UnixMilli()) / 1000
 		delete(object, "time_ms")
 		got = append(got, fmt.Sprint(seconds, " ", object))
 	}
@@ -66,7 +88,7 @@ func (f *fixture) wantJSON(items any, want ...string) {
 }
 
 func TestSamplesHaveRatesAndGaps(t *testing.T) {
-	withHistory(t, historyConfig(), func(f *fixture, down *atomic.Bool) {
+	run(t, Config{Interval: testInterval}, metrics.DefaultConfig(), func(f *fixture) {
 		f.do(semaphore.Create{Key: "s", Capacity: 1})
 		time.Sleep(testInterval)
 
@@ -76,19 +98,19 @@ func TestSamplesHaveRatesAndGaps(t *testing.T) {
 			semaphore.Acquire{Key: "s", Holder: "c", Permits: 1, Lease: time.Hour, Wait: time.Hour})
 		time.Sleep(testInterval)
 
-		down.Store(true)
+		f.down.Store(true)
 		time.Sleep(testInterval)
-		down.Store(false)
+		f.down.Store(false)
 		time.Sleep(2 * testInterval)
 
-		f.wantJSON(f.History("s").Samples,
+		f.wantJSON(f.Of("s").Samples,
 			"10 map[capacity:1 grants_per_second:<nil> in_use:0 wait_ms:<nil> waiters:0]",
 			"20 map[capacity:1 grants_per_second:0.2 in_use:1 wait_ms:1000 waiters:1]",
 			"40 map[capacity:1 grants_per_second:<nil> in_use:1 wait_ms:<nil> waiters:1]",
 			"50 map[capacity:1 grants_per_second:0 in_use:1 wait_ms:0 waiters:1]")
 
 		time.Sleep(2 * time.Hour)
-		history := f.History("s")
+		history := f.Of("s")
 		age := time.Duration(history.NowMS-history.Samples[0].TimeMS) * time.Millisecond
 		if len(history.Samples) != maxPoints || age != time.Hour-testInterval/2 {
 			t.Errorf("got %d samples for %v, want %d for the last hour", len(history.Samples), age, maxPoints)
@@ -99,14 +121,14 @@ func TestSamplesHaveRatesAndGaps(t *testing.T) {
 func TestHistorySaysWhyItIsNotRecording(t *testing.T) {
 	wantRecording := func(f *fixture, key, want string) {
 		t.Helper()
-		if got := f.History(key).Recording; got != want {
+		if got := f.Of(key).Recording; got != want {
 			t.Errorf("%s: got %q, want %q", key, got, want)
 		}
 	}
-	withHistory(t, DefaultConfig(), func(f *fixture, _ *atomic.Bool) { wantRecording(f, "a1", wire.RecordingOff) })
+	run(t, Config{}, metrics.DefaultConfig(), func(f *fixture) { wantRecording(f, "a1", wire.RecordingOff) })
 
-	cfg := Config{Limit: 1, Patterns: []string{"a*"}, HistoryInterval: testInterval}
-	withHistory(t, cfg, func(f *fixture, _ *atomic.Bool) {
+	selection := metrics.Config{Limit: 1, Patterns: []string{"a*"}}
+	run(t, Config{Interval: testInterval}, selection, func(f *fixture) {
 		f.create("a1", "b")
 		wantRecording(f, "a1", wire.RecordingNotFound)
 		time.Sleep(testInterval)
@@ -125,7 +147,7 @@ func TestHistorySaysWhyItIsNotRecording(t *testing.T) {
 }
 
 func TestFloodOfEventsHidesNoOthers(t *testing.T) {
-	withHistory(t, historyConfig(), func(f *fixture, _ *atomic.Bool) {
+	run(t, Config{Interval: testInterval}, metrics.DefaultConfig(), func(f *fixture) {
 		f.create("quiet", "noisy")
 		time.Sleep(testInterval)
 		f.Applied(time.Now(), []semaphore.Expiry{{Key: "quiet", Holder: "only"}}, nil)
@@ -135,8 +157,8 @@ func TestFloodOfEventsHidesNoOthers(t *testing.T) {
 			f.Applied(time.Now(), []semaphore.Expiry{{Key: "noisy", Holder: fmt.Sprint(i)}, {Key: fmt.Sprint("lock", i)}}, nil)
 		}
 
-		f.wantJSON(f.History("quiet").Events, "15 map[holder:only type:expired]")
-		events := f.History("noisy").Events
+		f.wantJSON(f.Of("quiet").Events, "15 map[holder:only type:expired]")
+		events := f.Of("noisy").Events
 		if len(events) != 1+maxEvents || events[0].Type != wire.EventPaused || events[maxEvents].Holder != "4999" {
 			t.Errorf("got %+v, want the pause and the last expirations", events)
 		}
@@ -144,9 +166,7 @@ func TestFloodOfEventsHidesNoOthers(t *testing.T) {
 }
 
 func TestEventsAreInferredFromSamples(t *testing.T) {
-	cfg := historyConfig()
-	cfg.InferChanges = true
-	withHistory(t, cfg, func(f *fixture, _ *atomic.Bool) {
+	run(t, Config{Interval: testInterval, InferChanges: true}, metrics.DefaultConfig(), func(f *fixture) {
 		f.create("s")
 		time.Sleep(testInterval)
 
@@ -161,12 +181,12 @@ func TestEventsAreInferredFromSamples(t *testing.T) {
 
 		f.do(semaphore.Pause{Key: "s"})
 		released := semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{Token: 7, Label: "job"}}
-		f.Replied(semaphore.Client{User: "ann"}, semaphore.Release{Key: "s", Holder: "d", Force: true}, released, 0)
+		f.Replied(semaphore.Client{User: "ann"}, semaphore.Release{Key: "s", Holder: "d", Force: true}, released)
 		time.Sleep(testInterval)
 		f.do(semaphore.Delete{Key: "s"})
 		time.Sleep(2 * testInterval)
 
-		f.wantJSON(f.History("s").Events,
+		f.wantJSON(f.Of("s").Events,
 			"15 map[holder:a type:expired]",
 			"20 map[count:2 type:expired]",
 			"20 map[changes:[map[from:3 setting:capacity to:5] map[from:-1 setting:max_hold_ms to:1000]] type:resized]",
@@ -178,7 +198,7 @@ func TestEventsAreInferredFromSamples(t *testing.T) {
 }
 
 type countingReader struct {
-	Reader
+	metrics.Reader
 	inspects atomic.Int64
 }
 
@@ -191,12 +211,12 @@ func (r *countingReader) Do(requests []semaphore.Request) []semaphore.Reply {
 
 func TestIdleRedisGetsOneCallPerSelectedSemaphore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, Config{Limit: 5, HistoryInterval: testInterval, InferChanges: true})
+		f := newFixture(t, Config{Interval: testInterval, InferChanges: true}, metrics.Config{Limit: 5})
 		for i := range 50 {
 			f.create(fmt.Sprint(i))
 		}
 		redis := &countingReader{Reader: f.backend}
-		go f.ReadBackend(t.Context(), redis, redis)
+		f.startSampling(redis)
 
 		time.Sleep(3*testInterval + time.Second)
 		if got := redis.inspects.Load(); got != 3*5 {
@@ -215,7 +235,7 @@ func heapInUse() int64 {
 // docs/operation/monitoring.md states the limits that this test checks.
 func TestMemoryOfTheHistoryIsBounded(t *testing.T) {
 	const semaphores = 100_000
-	withHistory(t, historyConfig(), func(f *fixture, _ *atomic.Bool) {
+	run(t, Config{Interval: testInterval}, metrics.DefaultConfig(), func(f *fixture) {
 		keys := make([]string, semaphores)
 		for i := range keys {
 			keys[i] = fmt.Sprint("semaphore-", i)
@@ -239,7 +259,7 @@ func TestMemoryOfTheHistoryIsBounded(t *testing.T) {
 
 		// The first sample of a semaphore allocates the room for all.
 		time.Sleep(3 * testInterval)
-		if got := len(f.History(keys[999]).Samples); got != 3 {
+		if got := len(f.Of(keys[999]).Samples); got != 3 {
 			t.Fatalf("got %d samples, want 3", got)
 		}
 		wantAtMost("samples", 20)
@@ -275,7 +295,7 @@ func TestMemoryOfTheHistoryIsBounded(t *testing.T) {
 				time.Sleep(testInterval) // the deletions have stopped the sampling
 			}
 		}
-		if got := len(f.History(keys[0]).Events); got != 7*maxEvents {
+		if got := len(f.Of(keys[0]).Events); got != 7*maxEvents {
 			t.Fatalf("got %d events, want %d", got, 7*maxEvents)
 		}
 		wantAtMost("samples and events", 70)
@@ -284,7 +304,7 @@ func TestMemoryOfTheHistoryIsBounded(t *testing.T) {
 }
 
 func TestRestoreIsAnEventOfEverySemaphore(t *testing.T) {
-	withHistory(t, historyConfig(), func(f *fixture, _ *atomic.Bool) {
+	run(t, Config{Interval: testInterval}, metrics.DefaultConfig(), func(f *fixture) {
 		f.do(semaphore.Create{Key: "s", Capacity: 1})
 		time.Sleep(testInterval)
 		for _, change := range []semaphore.Change{
@@ -295,7 +315,7 @@ func TestRestoreIsAnEventOfEverySemaphore(t *testing.T) {
 		}
 		time.Sleep(testInterval)
 
-		history := f.History("s")
+		history := f.Of("s")
 		var types []string
 		for _, e := range history.Events[len(history.Events)-3:] {
 			types = append(types, e.Type)

@@ -1,4 +1,4 @@
-package monitor
+package metrics
 
 import (
 	"crypto/sha256"
@@ -30,7 +30,7 @@ type series struct {
 	waits     prometheus.Histogram // time in the queue
 	queueFull atomic.Int64         // requests that got QUEUEFULL
 
-	// Only Monitor.ReadBackend uses these fields.
+	// Only Exporter.ReadBackend uses these fields.
 	info       *semaphore.Info // nil until the first observe
 	observedAt time.Time       // when info was read
 	activeAt   time.Time       // the last observedAt at which the semaphore was busy; zero if it never was
@@ -77,10 +77,10 @@ func labelValue(key string) string {
 	return fmt.Sprintf("%s...%x", start, hash[:16])
 }
 
-// Families returns the metrics in a snapshot, for the semaphores whose keys are visible. Monitor is not a
+// Families returns the metrics in a snapshot, for the semaphores whose keys are visible. Exporter is not a
 // prometheus.Collector, because a registry would validate and sort thousands of series on every scrape.
-func (m *Monitor) Families(snap Snapshot, visible func(key string) bool) []*dto.MetricFamily {
-	if m.selection.limit == 0 {
+func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto.MetricFamily {
+	if e.selection.limit == 0 {
 		return nil
 	}
 

@@ -1,0 +1,137 @@
+package history
+
+import (
+	"slices"
+	"time"
+
+	"github.com/semserver/semserver/internal/metrics"
+	"github.com/semserver/semserver/internal/wire"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// point is a wire.Sample in less space.
+type point struct {
+	timeMS          int64
+	capacity        int64
+	inUse           int64
+	waiters         int32
+	grantsPerSecond float32
+	waitMS          float32
+	hasRates        bool // the last two fields are valid
+}
+
+// Sampling returns what makes the exporter add samples from reader to the history, or nil if the history is off.
+func (h *History) Sampling(reader metrics.Reader) *metrics.Sampling {
+	if !h.isOn() {
+		return nil
+	}
+	return &metrics.Sampling{
+		Reader: reader,
+		// In Redis mode, every Inspect is a call of the user's Redis, and nobody may ever look at the result.
+		InspectSkipped: !h.infers,
+		Next:           h.nextSlot,
+		Sampled:        h.addSample,
+		Removed:        h.deselect,
+	}
+}
+
+// deselect records that a semaphore has left the selection.
+func (h *History) deselect(key string, deleted bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	r := h.records[key]
+	if r == nil {
+		return
+	}
+	wasSampled := r.info != nil
+	if deleted && wasSampled && h.infers {
+		r.add(&wire.Event{TimeMS: time.Now().UnixMilli(), Type: wire.EventDeleted})
+	}
+	h.stopSampling(r)
+}
+
+// nextSlot returns a channel that receives when the next slot has begun.
+func (h *History) nextSlot() <-chan time.Time {
+	// The margin keeps a wall clock that is being slowed down from putting two samples into one slot.
+	const margin = 10 * time.Millisecond
+	slot := time.UnixMilli(h.slotOf(time.Now()))
+	return time.After(time.Until(slot.Add(h.interval + margin)))
+}
+
+// slotOf returns the Unix time in milliseconds that a sample gets if it is read at the time t. It is a multiple of the
+// interval, so a chart stays the same when a load balancer switches to another server.
+func (h *History) slotOf(t time.Time) int64 {
+	return t.UnixMilli() - t.UnixMilli()%h.interval.Milliseconds()
+}
+
+// addSample records the state of a selected semaphore.
+func (h *History) addSample(key string, info *semaphore.Info, readAt time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	r := h.recordOf(key)
+	if r.unsampled != nil {
+		h.unsampled.Remove(r.unsampled)
+		r.unsampled = nil
+	}
+
+	p := point{timeMS: h.slotOf(readAt), capacity: info.Capacity, inUse: info.InUse, waiters: int32(info.Waiters)}
+	if h.continues(r, p) {
+		p.setRates(r.info.Counters, info.Counters, readAt.Sub(r.readAt))
+	}
+	r.addPoint(p)
+
+	if r.info == nil {
+		r.reportedExpirations = 0
+	} else if h.infers {
+		r.inferEvents(info, readAt)
+	}
+	r.info = info
+	r.readAt = readAt
+}
+
+// continues reports whether p directly follows the previous sample of r. Across a gap or a restore, the difference between
+// their counters is not the rate of one interval. The caller must hold h.mu.
+func (h *History) continues(r *record, p point) bool {
+	if r.info == nil || !r.readAt.After(h.restoredAt) {
+		return false
+	}
+	return p.timeMS == h.slotOf(r.readAt)+h.interval.Milliseconds()
+}
+
+// setRates computes the rates from the counters of two samples.
+func (p *point) setRates(before, after semaphore.Counters, elapsed time.Duration) {
+	// These counters start again if the semaphore is created again, or restored from a backup.
+	restarted := after.Releases < before.Releases || after.WaitTotal < before.WaitTotal || after.WaitTimeouts < before.WaitTimeouts
+	if restarted {
+		return
+	}
+
+	// The number of grants can also fall, because a revoked grant is taken back.
+	grants := max(0, after.GrantsImmediate+after.GrantsWaited-before.GrantsImmediate-before.GrantsWaited)
+	p.hasRates = true
+	p.grantsPerSecond = float32(float64(grants) / elapsed.Seconds())
+
+	requests := grants + after.WaitTimeouts - before.WaitTimeouts
+	if requests > 0 {
+		waited := after.WaitTotal - before.WaitTotal
+		p.waitMS = float32(waited.Seconds() * 1000 / float64(requests))
+	}
+}
+
+// addPoint appends a sample. If there are too many, it drops the oldest.
+func (r *record) addPoint(p point) {
+	if r.points == nil {
+		r.points = make([]point, 0, maxPoints) // append would allocate half as much again
+	}
+
+	// The points must stay in order even if the wall clock is set back.
+	for len(r.points) > 0 && r.points[len(r.points)-1].timeMS >= p.timeMS {
+		r.points = r.points[:len(r.points)-1]
+	}
+	if len(r.points) == maxPoints {
+		r.points = slices.Delete(r.points, 0, 1)
+	}
+	r.points = append(r.points, p)
+}
