@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/testing/proxy"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
@@ -20,17 +20,8 @@ import (
 // connectThroughBalancer returns a client that knows only one address in front of all nodes.
 func connectThroughBalancer(t *testing.T, cluster *testserver.Cluster) *client.Client {
 	t.Helper()
-	balancer, err := proxy.Start(cluster.Nodes.Addrs()...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { balancer.Close() })
-	c, err := client.New(client.Config{Addrs: []string{balancer.Addr}, RetryTimeout: testutil.Timeout})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	return c
+	balancer := startRelay(t, cluster.Addrs()...)
+	return newClient(t, client.Config{Addrs: []string{balancer.Addr}, RetryTimeout: testutil.Timeout})
 }
 
 // traffic keeps the semaphore "busy" contended. It fails the test if an acquire fails, or a token goes back.
@@ -190,4 +181,51 @@ func TestClusterRestoreUnderLoadSurvivesALeaderCrash(t *testing.T) {
 	raw = cluster.Leader().Dial()
 	raw.Want(1, "SEM.CHECK", "kept", "h", saved.Token)
 	raw.Want(0, "SEM.CHECK", "lock", replaced.Holder(), replaced.Token())
+}
+
+func TestClusterRecoverSingleAfterQuorumLoss(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 3)
+	c := cluster.Nodes[0].Dial()
+	c.Want("OK", "SEM.CREATE", "pool", 2)
+	held := c.Acquire("pool", "HOLDER", "held", "LEASE", 600_000)
+	survivor := cluster.Followers()[0]
+	survivor.AwaitCatchUp(cluster.Leader())
+	before := survivor.MustRaft().ClusterID
+	lost := cluster.Without(survivor)
+	lost.Kill()
+	logged := regexp.MustCompile(`"recover_single":"(.+?)"`)
+	testutil.Until(t, "the survivor logs the lost quorum", func() bool { return logged.MatchString(survivor.Log()) })
+	survivor.Stop()
+
+	survivor.Flags = append(survivor.Flags, "--recover-single", logged.FindStringSubmatch(survivor.Log())[1])
+	survivor.Start()
+	c = survivor.Dial()
+	again := c.Acquire("pool", "HOLDER", "held")
+	if again.Token != held.Token || !again.Replayed {
+		t.Errorf("got %+v, want %+v again", again, held)
+	}
+	if g := c.Acquire("pool", "HOLDER", "new"); g.Token <= held.Token {
+		t.Errorf("got token %d, want more than %d", g.Token, held.Token)
+	}
+	if now := survivor.MustRaft().ClusterID; now == before {
+		t.Errorf("got cluster %s as before, want another", now)
+	}
+
+	lost[0].Launch() // a lost node returns with its old data
+	testutil.Await(t, func() error {
+		if log := lost[0].Log(); len(warnings(log, before)) == 0 {
+			return fmt.Errorf("got the log\n%s\nwant a warning about another cluster", log)
+		}
+		return nil
+	})
+	lost[0].Kill()
+	cluster.AwaitMembers(1)
+	for _, n := range lost {
+		n.Wipe()
+		n.Flags = []string{"--join", survivor.Peer}
+		n.Start()
+	}
+	cluster.AwaitMembers(3)
+	lost[0].Dial().Want(1, "SEM.CHECK", "pool", "held", held.Token)
 }

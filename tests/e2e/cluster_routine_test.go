@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -19,9 +18,9 @@ import (
 // the events.
 var routine = testserver.Config{Routine: true, Flags: []string{"--snapshot-bytes", "4096"}}
 
-// startLoad acquires and releases through each node until the test ends. The returned function waits for more grants.
+// startRoutineLoad acquires and releases through each node until the test ends. The returned function waits for more grants.
 // The clients ignore errors, because tests/faults checks what they see.
-func startLoad(t *testing.T, nodes testserver.Nodes) (awaitGrants func()) {
+func startRoutineLoad(t *testing.T, nodes testserver.Nodes) (awaitGrants func()) {
 	var grants atomic.Int64
 	cycle := func(c *resptest.Conn, holder string) error {
 		reply, err := c.Do("SEM.ACQUIRE", "load", "CAPACITY", 2, "HOLDER", holder, "LEASE", 500, "WAIT", 500)
@@ -62,12 +61,12 @@ func startLoad(t *testing.T, nodes testserver.Nodes) (awaitGrants func()) {
 func TestClusterRestartsLogNoError(t *testing.T) {
 	t.Parallel()
 	cluster := routine.NewCluster(t, 3)
-	awaitGrants := startLoad(t, cluster.Nodes)
+	awaitGrants := startRoutineLoad(t, cluster.Nodes)
 
 	t.Log("first start, one node after the other")
 	for _, n := range cluster.Nodes[1:] {
 		n.Launch()
-		testutil.Until(t, "the node waits", func() bool { return strings.Contains(n.Log(), "waiting for nodes") })
+		n.AwaitLog("waiting for nodes")
 	}
 	cluster.Start()
 	awaitGrants()
@@ -101,7 +100,7 @@ func TestClusterReplacedNodeLogsNoError(t *testing.T) {
 	cfg := routine
 	cfg.NetworkFaults = true
 	cluster := cfg.StartCluster(t, 3)
-	awaitGrants := startLoad(t, cluster.Nodes)
+	awaitGrants := startRoutineLoad(t, cluster.Nodes)
 	replaced := cluster.Leader()
 
 	replaced.Stop()
@@ -110,7 +109,7 @@ func TestClusterReplacedNodeLogsNoError(t *testing.T) {
 		cluster.Network.Set(netfault.Rule{Cut: true}, netfault.Link{From: other.Number, To: replaced.Number})
 	}
 	replaced.Launch()
-	testutil.Until(t, "the node has tried to join", func() bool { return strings.Contains(replaced.Log(), "cannot reach the node") })
+	replaced.AwaitLog("cannot reach the node")
 	cluster.Network.Heal()
 
 	replaced.AwaitReady()
@@ -121,7 +120,7 @@ func TestClusterReplacedNodeLogsNoError(t *testing.T) {
 func TestClusterScalingLogsNoError(t *testing.T) {
 	t.Parallel()
 	cluster := routine.StartCluster(t, 3)
-	awaitGrants := startLoad(t, cluster.Nodes)
+	awaitGrants := startRoutineLoad(t, cluster.Nodes)
 	awaitGrants()
 
 	join := cluster.Peers()

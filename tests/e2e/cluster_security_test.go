@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +14,8 @@ import (
 
 func TestClusterNodeWithWrongSecretCannotJoin(t *testing.T) {
 	t.Parallel()
-	ours, theirs := secretFile(t, strings.Repeat("ours ", 8)), secretFile(t, strings.Repeat("theirs ", 8))
+	ours := tempFile(t, strings.Repeat("ours ", 8)+"\n")
+	theirs := tempFile(t, strings.Repeat("theirs ", 8)+"\n")
 	cluster := testserver.StartCluster(t, 3, "--cluster-secret-file", ours)
 	wantJoinRejected(t, cluster, cluster.Add("--cluster-secret-file", theirs), "peer does not know our cluster secret")
 	wantJoinRejected(t, cluster, cluster.Add(), "this node requires TLS")
@@ -40,16 +39,6 @@ func TestClusterFormsWithCertificates(t *testing.T) {
 	outsider := cluster.Add()
 	usePeerCertificate(t, outsider, theirs)
 	wantJoinRejected(t, cluster, outsider, "untrusted certificate")
-}
-
-// secretFile writes a one-line file and returns its path.
-func secretFile(t *testing.T, secret string) string {
-	t.Helper()
-	name := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(name, []byte(secret+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return name
 }
 
 // warnInterval is how often a node may repeat a warning about one address.
@@ -76,18 +65,6 @@ func wantJoinRejected(t *testing.T, cluster *testserver.Cluster, outsider *tests
 	for _, n := range cluster.Nodes {
 		n.Dial().Acquire("pool", "CAPACITY", 100)
 	}
-}
-
-// warnings returns the log lines at level WARN or ERROR that contain part.
-func warnings(log, part string) []string {
-	var all []string
-	for line := range strings.Lines(log) {
-		var entry struct{ Level string }
-		if json.Unmarshal([]byte(line), &entry) == nil && (entry.Level == "WARN" || entry.Level == "ERROR") && strings.Contains(line, part) {
-			all = append(all, line)
-		}
-	}
-	return all
 }
 
 // perAddress counts log lines by their address field.

@@ -28,7 +28,7 @@ func TestClusterAnswersDuringLeadershipTransfers(t *testing.T) {
 
 	rounds, uncertain, longest := 0, 0, time.Duration(0)
 	for began := time.Now(); time.Since(began) < transferTestTime || rounds < minRounds; rounds++ {
-		r := &round{nodes: cluster.Nodes, key: fmt.Sprint("round ", rounds), number: rounds}
+		r := &transferRound{nodes: cluster.Nodes, key: fmt.Sprint("round ", rounds), number: rounds}
 		err := r.run()
 		longest = max(longest, r.longest)
 		if errors.Is(err, errUncertain) {
@@ -75,8 +75,8 @@ func transferRepeatedly(t *testing.T, addrs []string, stop <-chan struct{}) (mov
 	}
 }
 
-// round runs each command against a new semaphore.
-type round struct {
+// transferRound runs each command against a new semaphore.
+type transferRound struct {
 	nodes   testserver.Nodes
 	key     string
 	number  int
@@ -84,10 +84,12 @@ type round struct {
 }
 
 // dialNth connects to a node. The nodes rotate from round to round.
-func (r *round) dialNth(i int) *resptest.Client { return r.nodes[(r.number+i)%len(r.nodes)].Dial() }
+func (r *transferRound) dialNth(i int) *resptest.Client {
+	return r.nodes[(r.number+i)%len(r.nodes)].Dial()
+}
 
 // do runs a command on the round's semaphore.
-func (r *round) do(c *resptest.Client, command string, args ...any) (any, error) {
+func (r *transferRound) do(c *resptest.Client, command string, args ...any) (any, error) {
 	began := time.Now()
 	reply, err := c.Do(append([]any{command, r.key}, args...)...)
 	r.longest = max(r.longest, time.Since(began))
@@ -103,7 +105,7 @@ type step struct {
 	args []any
 }
 
-func (r *round) steps(c *resptest.Client, steps ...step) error {
+func (r *transferRound) steps(c *resptest.Client, steps ...step) error {
 	for _, s := range steps {
 		got, err := r.do(c, s.args[0].(string), s.args[1:]...)
 		if err != nil {
@@ -119,7 +121,7 @@ func (r *round) steps(c *resptest.Client, steps ...step) error {
 	return nil
 }
 
-func (r *round) acquire(c *resptest.Client, args ...any) (resptest.Grant, error) {
+func (r *transferRound) acquire(c *resptest.Client, args ...any) (resptest.Grant, error) {
 	reply, err := r.do(c, "SEM.ACQUIRE", args...)
 	if err != nil {
 		return resptest.Grant{}, fmt.Errorf("%s: acquire %v: %w", r.key, args, err)
@@ -131,7 +133,7 @@ func (r *round) acquire(c *resptest.Client, args ...any) (resptest.Grant, error)
 	return g, nil
 }
 
-func (r *round) run() error {
+func (r *transferRound) run() error {
 	a, b, c := r.dialNth(0), r.dialNth(1), r.dialNth(2)
 	defer func() { _, _, _ = a.Close(), b.Close(), c.Close() }()
 	if err := r.steps(a, step{"OK", []any{"SEM.CREATE", 2, "LEASE", 600_000}}); err != nil {
@@ -163,7 +165,7 @@ func (r *round) run() error {
 }
 
 // handOver queues waiters on two nodes and releases the permit on the third.
-func (r *round) handOver(a, b, c *resptest.Client, first resptest.Grant) error {
+func (r *transferRound) handOver(a, b, c *resptest.Client, first resptest.Grant) error {
 	b.MustSend("SEM.ACQUIRE", r.key, "HOLDER", "waits", "WAIT", 600_000)
 	if err := r.awaitWaiters(c, 1); err != nil {
 		return err
@@ -199,7 +201,7 @@ func (r *round) handOver(a, b, c *resptest.Client, first resptest.Grant) error {
 	)
 }
 
-func (r *round) awaitWaiters(c *resptest.Client, n int) error {
+func (r *transferRound) awaitWaiters(c *resptest.Client, n int) error {
 	for deadline := time.Now().Add(resptest.Timeout); ; {
 		page, err := r.do(c, "SEM.WAITERS")
 		if err != nil {

@@ -20,6 +20,8 @@
 // To specify a reply, add lines to a transcript in testdata, which reads like a redis-cli session. For anything else,
 // start servers with package testserver, as cluster_example_test.go does. Each test calls t.Parallel, or says why not.
 //
+// What the tests of one subject share is in SUBJECT_test.go, and what several subjects share is in helpers_test.go.
+//
 // The tests need Linux, Redis, tmux and Prometheus, which "make test-e2e" installs. The web console has its own tests
 // in the folder console.
 package e2e

@@ -2,47 +2,13 @@ package e2e
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
-	"regexp"
 	"slices"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testserver"
-	"github.com/semserver/semserver/internal/testing/testutil"
 )
-
-// await repeats a GET until the response matches a regular expression.
-func (c *apiClient) await(path, pattern string) {
-	c.Helper()
-	testutil.Await(c, func() error {
-		r, err := http.Get(c.url + path)
-		if err != nil {
-			return err
-		}
-		defer r.Body.Close()
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
-			return err
-		}
-		if !regexp.MustCompile(pattern).Match(body) {
-			return fmt.Errorf("%s: got %s, want %s", path, body, pattern)
-		}
-		return nil
-	})
-}
-
-// get decodes the response to a GET, which must succeed.
-func (c *apiClient) get(path string, result any) {
-	c.Helper()
-	body := c.want("GET "+path, 200, `.*`)[0]
-	if err := json.Unmarshal([]byte(body), result); err != nil {
-		c.Fatal(err)
-	}
-}
 
 func TestHTTPFollowerReportsDeadNodesAndALostQuorum(t *testing.T) {
 	t.Parallel()

@@ -18,11 +18,11 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
-// record maps the names of a reply's fields to their values as text. Like RESP, it has 1 and 0 for true and false.
-type record map[string]string
+// replyFields maps the names of a reply's fields to their values as text. Like RESP, it has 1 and 0 for true and false.
+type replyFields map[string]string
 
-// parseRecord decodes the first object in a JSON text.
-func parseRecord(t *testing.T, text []byte) record {
+// parseFields decodes the first object in a JSON text.
+func parseFields(t *testing.T, text []byte) replyFields {
 	t.Helper()
 	var object map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(text))
@@ -30,7 +30,7 @@ func parseRecord(t *testing.T, text []byte) record {
 	if err := decoder.Decode(&object); err != nil {
 		t.Fatalf("%v: %s", err, text)
 	}
-	r := record{}
+	r := replyFields{}
 	for name, value := range object {
 		switch value {
 		case true:
@@ -45,14 +45,14 @@ func parseRecord(t *testing.T, text []byte) record {
 }
 
 // firstRow names the values in the first row of a RESP listing.
-func firstRow(t *testing.T, listing, rowType any) record {
+func firstRow(t *testing.T, listing, rowType any) replyFields {
 	t.Helper()
 	row := listing.([]any)[1].([]any)[0].([]any)
 	fields := wire.Fields(rowType)
 	if len(row) != len(fields) {
 		t.Fatalf("got the row %v, want the fields of %T", row, rowType)
 	}
-	r := record{}
+	r := replyFields{}
 	for i, field := range fields {
 		r[field.Name] = fmt.Sprint(row[i])
 	}
@@ -60,7 +60,7 @@ func firstRow(t *testing.T, listing, rowType any) record {
 }
 
 // matches reports whether two readings of one thing agree. Durations and the log advance between them.
-func (r record) matches(other record) bool {
+func (r replyFields) matches(other replyFields) bool {
 	const tolerance = 60_000
 	for name, value := range r {
 		otherValue, ok := other[name]
@@ -97,7 +97,7 @@ func TestHTTPEveryInterfaceHasTheSameFields(t *testing.T) {
 
 	for _, thing := range []struct {
 		schema string // in openapi.yaml
-		resp   record
+		resp   replyFields
 		path   string // of the HTTP API
 		args   string // of semctl
 	}{
@@ -109,7 +109,7 @@ func TestHTTPEveryInterfaceHasTheSameFields(t *testing.T) {
 	} {
 		// The first object without other objects than slots is the thing itself, or the first row of a listing.
 		object := api.want("GET "+thing.path, 200, `\{[^{}]*("slots":\[[^\]]*\])?\}`)[0]
-		overHTTP := parseRecord(t, []byte(object))
+		overHTTP := parseFields(t, []byte(object))
 
 		documented := slices.Sorted(maps.Keys(spec.Components.Schemas[thing.schema].Value.Properties))
 		if got := slices.Sorted(maps.Keys(overHTTP)); !slices.Equal(got, documented) {
@@ -126,7 +126,7 @@ func TestHTTPEveryInterfaceHasTheSameFields(t *testing.T) {
 		if err != nil {
 			t.Fatalf("semctl %s: %v", thing.args, err)
 		}
-		if printed := parseRecord(t, output); !printed.matches(thing.resp) {
+		if printed := parseFields(t, output); !printed.matches(thing.resp) {
 			t.Errorf("%s: semctl has %v, but RESP has %v", thing.schema, printed, thing.resp)
 		}
 	}

@@ -2,7 +2,8 @@ package e2e
 
 import (
 	"crypto/tls"
-	"crypto/x509"
+	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
@@ -87,6 +88,30 @@ func (c *apiClient) want(request string, status int, pattern string) []string {
 		c.Fatalf("%s: got %d %s, want %d %s", request, r.StatusCode, body, status, pattern)
 	}
 	return match
+}
+
+// await repeats a GET until the response matches a regular expression.
+func (c *apiClient) await(path, pattern string) {
+	c.Helper()
+	testutil.Await(c, func() error {
+		body, err := httpGet(c.url + path)
+		if err != nil {
+			return err
+		}
+		if !regexp.MustCompile(pattern).Match(body) {
+			return fmt.Errorf("%s: got %s, want %s", path, body, pattern)
+		}
+		return nil
+	})
+}
+
+// get decodes the response to a GET, which must succeed.
+func (c *apiClient) get(path string, result any) {
+	c.Helper()
+	body := c.want("GET "+path, 200, `.*`)[0]
+	if err := json.Unmarshal([]byte(body), result); err != nil {
+		c.Fatal(err)
+	}
 }
 
 func TestHTTPOpenAPIDescribesClusterMode(t *testing.T) {
@@ -200,22 +225,20 @@ func TestHTTPCannotBypassClientCertificates(t *testing.T) {
 	ca := testutil.NewAuthority(t)
 	files := ca.Issue(t, "127.0.0.1")
 	https := testserver.FreeAddr(t)
-	n := testserver.Start(t, "--https", https, "--tls-cert", files.Certificate, "--tls-key", files.Key, "--tls-client-ca", files.Authority)
-	cert, _ := tls.LoadX509KeyPair(files.Certificate, files.Key)
-	roots := x509.NewCertPool()
-	roots.AddCert(ca.Certificate)
+	n := testserver.Start(t, append(tlsFlags(files), "--https", https, "--tls-client-ca", files.Authority)...)
+	complete := clientTLS(t, ca, files)
 	for _, c := range []struct {
 		url    string
 		certs  []tls.Certificate
 		status int // 0 if the handshake fails
 	}{
-		{"https://" + https + "/v1/semaphores", []tls.Certificate{cert}, 200},
+		{"https://" + https + "/v1/semaphores", complete.Certificates, 200},
 		{"https://" + https + "/v1/semaphores", nil, 0},
 		{"http://" + n.HTTP + "/v1/semaphores", nil, 403},
 		{"http://" + n.HTTP + "/readyz", nil, 200},
 		{"http://" + n.HTTP + "/metrics", nil, 200},
 	} {
-		client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: c.certs}}}
+		client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: complete.RootCAs, Certificates: c.certs}}}
 		status := 0
 		r, err := client.Get(c.url)
 		if err == nil {

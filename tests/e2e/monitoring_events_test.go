@@ -8,14 +8,13 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/testserver"
-	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // causeEvents uses a new semaphore, and returns parts of the lines that must be logged.
 func causeEvents(t *testing.T, n *testserver.Node, key string) (want []string) {
 	t.Helper()
 	worker, admin := n.Dial(), n.Dial()
-	do(t, admin, "CLIENT", "SETNAME", "admin")
+	succeed(admin, "CLIENT", "SETNAME", "admin")
 	byAdmin := fmt.Sprintf(`"user":"default","address":%q`, admin.LocalAddr())
 	label := fmt.Sprintf(`"label":%q`, worker.LocalAddr())
 	expect := func(level, message string, fields ...string) {
@@ -23,7 +22,7 @@ func causeEvents(t *testing.T, n *testserver.Node, key string) (want []string) {
 	}
 	var token any // of the last grant
 	acquire := func(holder string, lease int) string {
-		reply := do(t, worker, "SEM.ACQUIRE", key, "CAPACITY", 1, "HOLDER", holder, "OWNER", "p1", "LEASE", lease, "WAIT", 60000)
+		reply := succeed(worker, "SEM.ACQUIRE", key, "CAPACITY", 1, "HOLDER", holder, "OWNER", "p1", "LEASE", lease, "WAIT", 60000)
 		token = reply.([]any)[1]
 		grant := fmt.Sprintf(`"holder":%q,"token":%d`, holder, token)
 		expect("GRANT", "granted", grant, label)
@@ -32,22 +31,22 @@ func causeEvents(t *testing.T, n *testserver.Node, key string) (want []string) {
 
 	expect("INFO", "lease expired", acquire("crashed", 200), label, `"permits":1,"held_ms":200`)
 	expect("GRANT", "released", acquire("own", 60000))
-	do(t, admin, "SEM.RELEASE", key, "own") // the name of the connection does not matter
+	succeed(admin, "SEM.RELEASE", key, "own") // the name of the connection does not matter
 	expect("INFO", "released by force", acquire("stuck", 60000), label, byAdmin)
-	do(t, admin, "SEM.RELEASE", key, "stuck", "FORCE")
+	succeed(admin, "SEM.RELEASE", key, "stuck", "FORCE")
 	expect("INFO", "released by force", acquire("listed", 60000), label, byAdmin)
-	do(t, admin, "SEM.RELEASE", key, "listed", "FORCE", "TOKEN", token)
+	succeed(admin, "SEM.RELEASE", key, "listed", "FORCE", "TOKEN", token)
 	expect("INFO", "resized", `"capacity":5,"in_use":0`, byAdmin)
-	do(t, admin, "SEM.RESIZE", key, 5)
+	succeed(admin, "SEM.RESIZE", key, 5)
 	expect("INFO", "lease deleted", acquire("last", 60000), label)
 	expect("INFO", "deleted", `"force":true`, byAdmin)
-	do(t, admin, "SEM.DELETE", key, "FORCE")
-	do(t, admin, "SEM.DELETE", key, "FORCE") // changes nothing, so it is no event
+	succeed(admin, "SEM.DELETE", key, "FORCE")
+	succeed(admin, "SEM.DELETE", key, "FORCE") // changes nothing, so it is no event
 	return want
 }
 
 func TestMonitoringEachEventIsLoggedOnce(t *testing.T) {
-	for mode, nodes := range deployments(t, "--log-level", "grant") {
+	for mode, nodes := range startBothModes(t, "--log-level", "grant") {
 		var want []string
 		for i, n := range nodes {
 			want = append(want, causeEvents(t, n, fmt.Sprint("s", i))...)
@@ -55,8 +54,8 @@ func TestMonitoringEachEventIsLoggedOnce(t *testing.T) {
 		var logs strings.Builder
 		for i, n := range nodes {
 			// The log is ordered, so all earlier events precede this one.
-			do(t, n.Dial(), "SEM.ACQUIRE", fmt.Sprint("end", i), "CAPACITY", 1)
-			testutil.Until(t, "the log is complete", func() bool { return strings.Contains(n.Log(), `"semaphore":"end`) })
+			succeed(n.Dial(), "SEM.ACQUIRE", fmt.Sprint("end", i), "CAPACITY", 1)
+			n.AwaitLog(`"semaphore":"end`)
 			logs.WriteString(n.Log())
 		}
 		for _, line := range want {
@@ -70,7 +69,7 @@ func TestMonitoringEachEventIsLoggedOnce(t *testing.T) {
 func TestMonitoringReplayLogsNoEvents(t *testing.T) {
 	n := testserver.Start(t)
 	causeEvents(t, n, "s")
-	testutil.Until(t, "the expiry is logged", func() bool { return strings.Contains(n.Log(), "lease expired") })
+	n.AwaitLog("lease expired")
 	n.Kill()
 	if strings.Contains(n.Log(), "granted") {
 		t.Errorf("the default level shows grants:\n%s", n.Log())
@@ -92,7 +91,7 @@ func TestMonitoringToolsMarkAForcedRelease(t *testing.T) {
 	}
 	awaitEvent := func(message, holder string) {
 		line := fmt.Sprintf(`"msg":%q,"semaphore":"s","holder":%q`, message, holder)
-		testutil.Until(t, "the log has "+line, func() bool { return strings.Contains(n.Log(), line) })
+		n.AwaitLog(line)
 	}
 
 	token := acquire("stuck")

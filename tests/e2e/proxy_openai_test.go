@@ -1,5 +1,7 @@
 //go:build openai
 
+// This test needs Python and the official OpenAI client. testdata/openai/run installs them, and runs it.
+
 package e2e
 
 import (
@@ -15,7 +17,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	balancer "github.com/semserver/semserver/internal/testing/proxy"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
@@ -126,9 +127,7 @@ func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
 
 	// The proxies know one address, behind which there are three nodes.
 	cluster := testserver.StartCluster(t, 3)
-	front, err := balancer.Start(cluster.Addrs()...)
-	check(t, err)
-	t.Cleanup(func() { front.Close() })
+	front := startRelay(t, cluster.Addrs()...)
 
 	var replicas []*replica
 	args := []string{"testdata/openai/callers.py", upstream.URL}
@@ -164,9 +163,7 @@ func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
 	check(t, callers.Wait())
 
 	// The other proxies release everything. What the killed one holds expires within one lease.
-	c, err := client.New(client.Config{Addrs: []string{front.Addr}})
-	check(t, err)
-	defer c.Close()
+	c := newClient(t, client.Config{Addrs: []string{front.Addr}})
 	testutil.Await(t, func() error {
 		for holder, err := range c.Holders(t.Context(), "llm") {
 			check(t, err)
@@ -176,9 +173,9 @@ func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
 		}
 		return nil
 	})
-	await(t, cluster.Leader(), "in_use", 0)
+	cluster.Leader().Dial().AwaitInfo("llm", "in_use", 0)
 	t.Logf("nothing is held %v after the kill, with a lease of %v", time.Since(killedAt).Round(time.Millisecond), lease)
-	await(t, cluster.Leader(), "waiters", 0)
+	cluster.Leader().Dial().AwaitInfo("llm", "waiters", 0)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()

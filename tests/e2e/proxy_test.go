@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -8,18 +9,53 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/semserver/semserver/internal/testing/process"
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-// post opens a connection and sends a request of a tenant. It does not wait for the response.
-func post(t *testing.T, addr, tenant, body string) net.Conn {
+// replica is a running "semctl proxy".
+type replica struct {
+	*process.Process
+	addr string // for callers
+}
+
+// startReplica starts a proxy on a free port, and waits until it listens.
+func startReplica(t *testing.T, semserver, upstream string, flags ...string) *replica {
+	t.Helper()
+	args := append([]string{"proxy", "--json", "--addr", semserver, "--upstream", upstream, "--listen", "0"}, flags...)
+	cmd := exec.Command(testserver.Build(t, "cmd/semctl"), args...)
+
+	var listening struct{ Msg, Listen string }
+	p, err := process.Start(cmd, func(line string) bool {
+		return json.Unmarshal([]byte(line), &listening) == nil && listening.Msg == "listening"
+	})
+	check(t, err)
+	t.Cleanup(func() {
+		p.Kill()
+		testserver.CheckLog(t, "proxy", p.Log())
+		if t.Failed() {
+			t.Logf("log of a proxy:\n%s", p.Log())
+		}
+	})
+	check(t, p.AwaitReady())
+
+	if !strings.HasPrefix(listening.Listen, "127.0.0.1:") {
+		t.Fatalf("the proxy listens on %s, want loopback", listening.Listen)
+	}
+	return &replica{Process: p, addr: listening.Listen}
+}
+
+func (r *replica) url() string { return "http://" + r.addr }
+
+// postChat opens a connection and sends a request of a tenant. It does not wait for the response.
+func postChat(t *testing.T, addr, tenant, body string) net.Conn {
 	conn, err := net.Dial("tcp", addr)
 	check(t, err)
 	t.Cleanup(func() { conn.Close() })
@@ -53,11 +89,11 @@ func TestProxyThousandsWaitOnOneConnection(t *testing.T) {
 
 			body := strings.Repeat("x", bodyBytes)
 			for range 2 + waiters {
-				post(t, proxy.addr, "batch", body)
+				postChat(t, proxy.addr, "batch", body)
 			}
-			await(t, node, "waiters", waiters)
-			post(t, proxy.addr, "quiet", body)
-			await(t, node, "waiters", waiters+1)
+			node.Dial().AwaitInfo("llm", "waiters", waiters)
+			postChat(t, proxy.addr, "quiet", body)
+			node.Dial().AwaitInfo("llm", "waiters", waiters+1)
 
 			clients := fmt.Sprint(node.Dial().MustDo("CLIENT", "LIST"))
 			if n := strings.Count(clients, "name=semctl-proxy"); n != 1 {
@@ -72,7 +108,7 @@ func TestProxyThousandsWaitOnOneConnection(t *testing.T) {
 
 			// End one of the two running requests. Its permit goes to the quiet tenant.
 			<-arrivals
-			await(t, node, "waiters", waiters)
+			node.Dial().AwaitInfo("llm", "waiters", waiters)
 			if holders := fmt.Sprint(node.Dial().MustDo("SEM.HOLDERS", "llm")); !strings.Contains(holders, "quiet") {
 				t.Errorf("the quiet tenant did not get the next permit: %s", holders)
 			}
@@ -88,9 +124,9 @@ func TestProxyFlagsReachTheRequest(t *testing.T) {
 	flags := []string{"--sem", "llm", "--wait", "10m"}
 	plain := startReplica(t, node.Addr, "http://127.0.0.1:1", flags...)
 	labeled := startReplica(t, node.Addr, "http://127.0.0.1:1", append(flags, "--label", "nightly", "--group", "batch")...)
-	post(t, plain.addr, "", "")
-	post(t, labeled.addr, "", "")
-	await(t, node, "waiters", 2)
+	postChat(t, plain.addr, "", "")
+	postChat(t, labeled.addr, "", "")
+	node.Dial().AwaitInfo("llm", "waiters", 2)
 
 	waiters := fmt.Sprint(node.Dial().MustDo("SEM.WAITERS", "llm"))
 	for _, want := range []string{"POST from 127.0.0.1", "nightly batch"} {
@@ -126,28 +162,15 @@ func TestProxySIGTERMLetsAStreamFinish(t *testing.T) {
 		t.Errorf("got %q (error: %v), want the whole stream", body, err)
 	}
 	check(t, proxy.AwaitExit())
-	await(t, node, "releases", 1)
+	node.Dial().AwaitInfo("llm", "releases", 1)
 }
 
 func TestProxyBlockedLogKeepsNoPermit(t *testing.T) {
-	// Fill a pipe that nobody reads. The proxy's first log line then blocks.
-	unread, log, err := os.Pipe()
-	check(t, err)
-	defer unread.Close()
-	defer log.Close()
-	check(t, log.SetWriteDeadline(time.Now().Add(500*time.Millisecond)))
-	log.Write(make([]byte, 1<<20))
-
-	// The log cannot tell the port, so choose one.
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	addr := listener.Addr().String()
-	listener.Close()
-
+	addr := testserver.FreeAddr(t) // the log cannot tell the port
 	node := testserver.Start(t)
 	cmd := exec.CommandContext(t.Context(), testserver.Build(t, "cmd/semctl"), "proxy", "--addr", node.Addr,
 		"--listen", addr, "--upstream", "http://127.0.0.1:1", "--sem", "llm", "--capacity", "1")
-	cmd.Stderr = log
+	cmd.Stderr = fullPipe(t)
 	check(t, cmd.Start())
 	t.Cleanup(func() { cmd.Wait() })
 
@@ -160,7 +183,7 @@ func TestProxyBlockedLogKeepsNoPermit(t *testing.T) {
 		resp.Body.Close()
 		return resp.StatusCode == http.StatusBadGateway
 	})
-	await(t, node, "releases", 1)
+	node.Dial().AwaitInfo("llm", "releases", 1)
 }
 
 func TestProxyMistakesOfTheOperatorAreLogged(t *testing.T) {
@@ -169,6 +192,41 @@ func TestProxyMistakesOfTheOperatorAreLogged(t *testing.T) {
 		"--sem", "llm", "--capacity", "1", "--permits", "2", "--group-header", "X-Tenant")
 	testutil.Until(t, "the proxy reports the groups", func() bool { return strings.Contains(proxy.Log(), "has no groups") })
 
-	post(t, proxy.addr, "", "")
+	postChat(t, proxy.addr, "", "")
 	testutil.Until(t, "the proxy reports the permits", func() bool { return strings.Contains(proxy.Log(), "check --permits") })
+}
+
+// TestProxySidecarArguments starts the proxy of each Kubernetes manifest with other addresses, and sends it a request.
+// tests/docs runs the command lines of the guides.
+func TestProxySidecarArguments(t *testing.T) {
+	podArgs := regexp.MustCompile(`args:\n((?: +- --.*\n)+)`)
+	address := regexp.MustCompile(`--(listen|metrics-listen|upstream)=\S+`)
+	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Header.Get("Sem-Token"))
+	}))
+	t.Cleanup(upstream.Close)
+	node := testserver.Start(t)
+
+	for _, file := range []string{"docs/guides/limit-http.md", "examples/kubernetes/vendor-sidecar.yaml"} {
+		content, err := os.ReadFile("../../" + file)
+		check(t, err)
+		matches := podArgs.FindAllStringSubmatch(string(content), -1)
+		if len(matches) == 0 {
+			t.Errorf("%s shows no proxy", file)
+		}
+
+		for _, match := range matches {
+			flags := address.ReplaceAllString(strings.ReplaceAll(match[1], " - ", " "), "")
+			proxy := startReplica(t, node.Addr, upstream.URL, strings.Fields(flags)...)
+
+			resp, err := http.Get(proxy.url())
+			check(t, err)
+			token, err := io.ReadAll(resp.Body)
+			resp.Body.Close()
+			if err != nil || resp.StatusCode != http.StatusOK || len(token) == 0 {
+				t.Errorf("%s: %s: got %s %q (error: %v), want a token", file, match[0], resp.Status, token, err)
+			}
+			check(t, proxy.Stop())
+		}
+	}
 }

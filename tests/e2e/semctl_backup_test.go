@@ -13,7 +13,7 @@ import (
 )
 
 // run runs a command line with one argument, $0, and checks its exit status and its output.
-func (s *server) run(line, arg string, status int, output string) {
+func (s *jobServer) run(line, arg string, status int, output string) {
 	s.t.Helper()
 	command(s.t, s.Addr, line, arg).start().wantExit(status).awaitOutput(output)
 }
@@ -31,7 +31,7 @@ func wantFiles(t *testing.T, dir string, want ...string) {
 
 func TestSemctlBackupAndRestore(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	release := s.occupy()
 	file := filepath.Join(t.TempDir(), "saved")
 	s.run(`semctl backup "$0"`, file, 0, `^saved 1 semaphore with 1 holder to .*saved\n$`)
@@ -60,14 +60,14 @@ func TestSemctlBackupAndRestore(t *testing.T) {
 
 func TestSemctlFailedBackupLeavesTheOldFile(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	for i := range 50 {
 		s.do("SEM.CREATE", fmt.Sprint("filler-", i), 1)
 	}
 	dir := t.TempDir()
 	file := filepath.Join(dir, "saved")
-	must(0, os.WriteFile(file, []byte("old"), 0o600))
-	network := startProxy(t, s.Addr)
+	writeFile(t, file, "old")
+	network := startRelay(t, s.Addr)
 	network.BreakAfter(1000, true)
 
 	command(t, network.Addr, `semctl backup "$0"`, file).start().wantExit(69).awaitOutput("during the backup")
@@ -80,29 +80,29 @@ func TestSemctlFailedBackupLeavesTheOldFile(t *testing.T) {
 
 func TestSemctlApplyAndRestoreRecognizeEachOthersFiles(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	file := filepath.Join(t.TempDir(), "saved")
 	s.run(`semctl backup "$0"`, file, 0, "saved")
 	s.run(`semctl apply -f "$0"`, file, 64, "is a backup, not a settings file; load it with semctl restore")
 
-	must(0, os.WriteFile(file, []byte(output(t, s.Addr, "export")), 0o600))
+	writeFile(t, file, semctlOutput(t, s.Addr, "export"))
 	s.run(`semctl restore "$0" --yes`, file, 1, "is a settings file, not a backup; load it with semctl apply")
 }
 
 func TestSemctlKeepDeletesOnlyOldBackups(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	dir := t.TempDir()
 	foreign := []string{".semserver-notes.tmp", "notes.txt", "semserver-19990101T000000.5Z.backup", "semserver-by-hand.backup"}
 	// Two are from the future, as if the clock had been set back.
 	obsolete := []string{".semserver-1.tmp", "semserver-20010101T000000Z.backup", "semserver-29980101T000000Z.backup"}
 	const newest = "semserver-29990101T000000Z.backup"
 	for _, name := range slices.Concat(foreign, obsolete, []string{newest}) {
-		must(0, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
-		must(0, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Now().Add(-2*time.Hour)))
+		writeFile(t, filepath.Join(dir, name), "")
+		check(t, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Now().Add(-2*time.Hour)))
 	}
 	const inProgress = ".semserver-2.tmp"
-	must(0, os.WriteFile(filepath.Join(dir, inProgress), nil, 0o600))
+	writeFile(t, filepath.Join(dir, inProgress), "")
 	s.run(`semctl backup "$0" --keep 0`, dir, 64, "at least 1")
 	s.run(`semctl backup "$0/file" --keep 2`, dir, 64, "needs a directory")
 
@@ -118,15 +118,15 @@ func TestSemctlKeepDeletesOnlyOldBackups(t *testing.T) {
 // The other run would otherwise do the same to this run's backup, and none would be left.
 func TestSemctlKeepSparesTheBackupOfAConcurrentRun(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	dir := t.TempDir()
-	network := startProxy(t, s.Addr)
+	network := startRelay(t, s.Addr)
 	network.Shut()
 	run := command(t, network.Addr, `semctl backup "$0" --keep 1 --timeout 1m`, dir).start()
 	testutil.Until(t, "the backup has started", func() bool { return len(must(os.ReadDir(dir))) > 0 })
 
 	other := filepath.Join(dir, "semserver-20010101T000000Z.backup")
-	must(0, os.WriteFile(other, nil, 0o600))
+	writeFile(t, other, "")
 	network.Restore()
 
 	run.wantExit(0)

@@ -8,18 +8,18 @@ import (
 	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
-// startCluster starts three nodes on which "jobs" has one permit. It also returns the last node and
+// startJobCluster starts three nodes on which "jobs" has one permit. It also returns the last node and
 // the value for --addr.
-func startCluster(t *testing.T) (*testserver.Cluster, *server, string) {
-	cluster := serverConfig().StartCluster(t, 3)
-	last := &server{Node: cluster.Nodes[2], t: t}
+func startJobCluster(t *testing.T) (*testserver.Cluster, *jobServer, string) {
+	cluster := jobServerConfig().StartCluster(t, 3)
+	last := &jobServer{Node: cluster.Nodes[2], t: t}
 	last.do("SEM.CREATE", "jobs", 1)
 	return cluster, last, strings.Join(cluster.Addrs(), ",")
 }
 
 func TestSemctlJobsSurviveLeaderFailure(t *testing.T) {
 	t.Parallel()
-	cluster, s, addrs := startCluster(t)
+	cluster, s, addrs := startJobCluster(t)
 	command(t, addrs, "semctl node transfer "+cluster.Nodes[0].ID).start().wantExit(0)
 	holder := job(t, addrs, "--lease 20s", untilDone).start()
 	holder.readPID("pid")
@@ -37,7 +37,7 @@ func TestSemctlJobsSurviveLeaderFailure(t *testing.T) {
 
 func TestSemctlQuorumLoss(t *testing.T) {
 	t.Parallel()
-	cluster, s, addrs := startCluster(t)
+	cluster, s, addrs := startJobCluster(t)
 	holder := job(t, addrs, "--lease 6s", untilDone).start()
 	holder.readPID("pid")
 	impatient := job(t, addrs, "--timeout 2s", "exit 7").start()
@@ -59,7 +59,7 @@ func TestSemctlQuorumLoss(t *testing.T) {
 
 func TestSemctlNodeCommands(t *testing.T) {
 	t.Parallel()
-	s := start(t, "--node-id", "alpha")
+	s := startJobServer(t, "--node-id", "alpha")
 	command(t, s.Addr, "semctl node list").start().wantExit(0).awaitOutput(`LABEL +ROLE +VOTER .*\nalpha +leader +yes `)
 	command(t, s.Addr, "semctl node remove beta --yes").start().wantExit(1)
 }
@@ -67,6 +67,6 @@ func TestSemctlNodeCommands(t *testing.T) {
 func TestSemctlNodeListBeforeBootstrap(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "s")
-	serverConfig().New(t).Launch("--unix", socket, "--bootstrap-expect", "3", "--join", "127.0.0.1:1", "--peer-listen", "127.0.0.1:0")
+	jobServerConfig().New(t).Launch("--unix", socket, "--bootstrap-expect", "3", "--join", "127.0.0.1:1", "--peer-listen", "127.0.0.1:0")
 	command(t, socket, "semctl node list --timeout 30s").start().wantExit(0).awaitOutput("not joined a cluster")
 }

@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	semserver "github.com/semserver/semserver/server"
+	"github.com/semserver/semserver/server"
 )
 
 const examples = "../../examples/"
@@ -21,7 +21,7 @@ const examples = "../../examples/"
 // TestSemctlExampleCommandLines runs every "semctl run" in the examples, with "true" as the job.
 func TestSemctlExampleCommandLines(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	pattern := regexp.MustCompile(`(semctl run --.*?)(\s-- |\s>)`)
 	for _, file := range []string{"cron/crontab", "systemd/report.service", "ci/github.yaml", "ci/gitlab.yaml", "kubernetes/cache-loader.yaml"} {
 		text := strings.ReplaceAll(string(must(os.ReadFile(examples+file))), "\\\n", " ")
@@ -58,17 +58,13 @@ func TestSemctlExampleUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := semserver.OpenUsers(examples + "users.acl"); err == nil {
+	if _, err := server.OpenUsers(examples + "users.acl"); err == nil {
 		t.Error("the example works unchanged, so someone will deploy its passwords")
 	}
 
-	file := filepath.Join(t.TempDir(), "users.acl")
 	users := strings.ReplaceAll(string(example), "#HASH", fmt.Sprintf("#%x", sha256.Sum256([]byte("secret"))))
-	if err := os.WriteFile(file, []byte(users), 0o600); err != nil {
-		t.Fatal(err)
-	}
 
-	s := startEmpty(t, "--acl-file", file)
+	s := startEmptyJobServer(t, "--acl-file", tempFile(t, users))
 	for _, tc := range []struct {
 		user, args string
 		status     int
@@ -92,12 +88,8 @@ func TestSemctlExampleUsers(t *testing.T) {
 // TestSemctlMinimalPermissions checks the ACL rule that docs/reference/semctl.md gives for "semctl run".
 func TestSemctlMinimalPermissions(t *testing.T) {
 	t.Parallel()
-	file := filepath.Join(t.TempDir(), "users.acl")
 	const users = "user default on nopass ~* +@all\nuser job on >secret ~jobs +sem.acquire +sem.renew +sem.release +sem.cancel\n"
-	if err := os.WriteFile(file, []byte(users), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s := start(t, "--acl-file", file)
+	s := startJobServer(t, "--acl-file", tempFile(t, users))
 	s.do("SEM.ACQUIRE", "jobs", "LEASE", 3000)
 	p := command(t, s.Addr, "env SEMSERVER_PASSWORD=secret semctl run --user job --sem jobs --holder w -- echo working")
 	p.start().wantExit(0).awaitOutput(`\Aworking\n\z`)

@@ -3,9 +3,7 @@ package e2e
 import (
 	"crypto/x509"
 	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -20,7 +18,7 @@ while :; do date +%s%N >now && mv now heartbeat; sleep 0.01; done`
 
 // wantDeadBeforeExpiry compares the last heartbeat of a stubborn job with the expiry that the server
 // reports. Renewals must already be impossible.
-func wantDeadBeforeExpiry(s *server, p *shellCommand) {
+func wantDeadBeforeExpiry(s *jobServer, p *shellCommand) {
 	s.t.Helper()
 	expiry := time.Now().Add(time.Duration(s.info()["next_expiry_ms"]) * time.Millisecond)
 	awaitDeath(s.t, p.readPID("pid"))
@@ -31,9 +29,9 @@ func wantDeadBeforeExpiry(s *server, p *shellCommand) {
 
 func TestSemctlJobEndsBeforeLeaseWhenServerIsUnreachable(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	s.do("SEM.RESIZE", "jobs", 1, "LEASE", 6000) // semctl learns the lease from the grant
-	network := startProxy(t, s.Addr)
+	network := startRelay(t, s.Addr)
 	p := job(t, network.Addr, "", stubborn).start()
 	p.readPID("pid")
 	network.Silence()
@@ -47,7 +45,7 @@ func TestSemctlOnLostAppliesToJobThatMayRunWithoutPermit(t *testing.T) {
 	for policy, status := range map[string]int{"kill": 76, "keep": 0} {
 		t.Run(policy, func(t *testing.T) {
 			t.Parallel()
-			network := startProxy(t, start(t).Addr)
+			network := startRelay(t, startJobServer(t).Addr)
 			p := job(t, network.Addr, "--lease 6s --on-unavailable run --json --on-lost "+policy, untilDone).start()
 			p.readPID("pid")
 			network.Shut()
@@ -63,7 +61,7 @@ func TestSemctlOnLostAppliesToJobThatMayRunWithoutPermit(t *testing.T) {
 
 func TestSemctlJobEndsBeforeLeaseWhenSemctlIsStopped(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	p := job(t, s.Addr, "--lease 6s --json", stubborn).start()
 	p.awaitOutput(`"started"`)
 	p.Process.Signal(syscall.SIGSTOP)
@@ -75,19 +73,10 @@ func TestSemctlJobEndsBeforeLeaseWhenSemctlIsStopped(t *testing.T) {
 
 func TestSemctlJobEndsBeforeLeaseWhenStderrIsBlocked(t *testing.T) {
 	t.Parallel()
-	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	defer w.Close()
-	w.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
-	w.Write(make([]byte, 1<<20))
-
-	s := start(t)
-	network := startProxy(t, s.Addr)
+	s := startJobServer(t)
+	network := startRelay(t, s.Addr)
 	p := job(t, network.Addr, "--lease 6s --json", stubborn)
-	p.Stderr = w
+	p.Stderr = fullPipe(t)
 	p.start().readPID("pid")
 	network.Shut()
 	wantDeadBeforeExpiry(s, p)
@@ -96,7 +85,7 @@ func TestSemctlJobEndsBeforeLeaseWhenStderrIsBlocked(t *testing.T) {
 
 func TestSemctlJobEndsWhenSemctlIsKilled(t *testing.T) {
 	t.Parallel()
-	p := job(t, start(t).Addr, "--lease 1h --json", "sleep 1000 & echo $! >child; "+untilDone).start()
+	p := job(t, startJobServer(t).Addr, "--lease 1h --json", "sleep 1000 & echo $! >child; "+untilDone).start()
 	pid, child := p.readPID("pid"), p.readPID("child")
 	p.awaitOutput(`"started"`)
 	p.Process.Kill()
@@ -107,7 +96,7 @@ func TestSemctlJobEndsWhenSemctlIsKilled(t *testing.T) {
 
 func TestSemctlJobRunsForSeveralLeases(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	p := job(t, s.Addr, "--lease 3s", untilDone).start()
 	s.await("renewals", 6)
 	p.finish()
@@ -117,7 +106,7 @@ func TestSemctlJobRunsForSeveralLeases(t *testing.T) {
 
 func TestSemctlJobSurvivesServerRestart(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	p := job(t, s.Addr, "--lease 24s", untilDone).start()
 	p.readPID("pid")
 	s.Kill()
@@ -135,8 +124,8 @@ func TestSemctlRenewalAfterStopSignal(t *testing.T) {
 	for ending, status := range map[string]int{"exit 0": 76, "sleep 5; exit 5": 5} {
 		t.Run(ending, func(t *testing.T) {
 			t.Parallel()
-			s := start(t)
-			network := startProxy(t, s.Addr)
+			s := startJobServer(t)
+			network := startRelay(t, s.Addr)
 			p := job(t, network.Addr, "--lease 11s --grace 5s", "trap 'echo got TERM' TERM; "+untilDone+ending).start()
 			p.readPID("pid")
 			network.Shut()
@@ -155,7 +144,7 @@ func TestSemctlRevokedPermit(t *testing.T) {
 	for policy, want := range map[string]struct{ signals, status int }{"kill": {1, 76}, "signal": {1, 0}, "keep": {0, 0}} {
 		t.Run(policy, func(t *testing.T) {
 			t.Parallel()
-			s := start(t)
+			s := startJobServer(t)
 			p := job(t, s.Addr, "--holder w --lease 6s --signal USR1 --on-lost "+policy,
 				"trap 'echo got USR1' USR1; "+untilDone+"sleep 3; sleep 3").start()
 			p.readPID("pid")
@@ -174,29 +163,29 @@ func TestSemctlRevokedPermit(t *testing.T) {
 func TestSemctlGracePeriodAndReasonWhenPermitEnds(t *testing.T) {
 	t.Parallel()
 	const cleansUp = "trap 'sleep 0.1; echo cleaned up; exit 0' TERM; " + untilDone
-	awaitRenewals := func(s *server, n int64) { s.await("renewals", s.info()["renewals"]+n) }
+	awaitRenewals := func(s *jobServer, n int64) { s.await("renewals", s.info()["renewals"]+n) }
 
 	for name, tt := range map[string]struct {
 		maxHold   int // in milliseconds, or 0
-		end       func(s *server)
+		end       func(s *jobServer)
 		isMaxHold bool
 	}{
-		"a release after MAXLEASE was lowered": {end: func(s *server) {
+		"a release after MAXLEASE was lowered": {end: func(s *jobServer) {
 			s.do("SEM.RESIZE", "jobs", 1, "LEASE", 6000, "MAXLEASE", 6000)
 			awaitRenewals(s, 2)
 			s.do("SEM.RELEASE", "jobs", "w", "FORCE")
 		}},
-		"a release shortly before MAXHOLD": {maxHold: 11000, end: func(s *server) {
+		"a release shortly before MAXHOLD": {maxHold: 11000, end: func(s *jobServer) {
 			awaitRenewals(s, 1)
 			s.do("SEM.RELEASE", "jobs", "w", "FORCE")
 		}},
-		"MAXHOLD":                       {maxHold: 10000, end: func(*server) {}, isMaxHold: true},
-		"MAXHOLD below the first lease": {maxHold: 6000, end: func(*server) {}, isMaxHold: true},
-		"MAXHOLD was lowered":           {end: func(s *server) { s.do("SEM.RESIZE", "jobs", 1, "MAXHOLD", 1) }, isMaxHold: true},
+		"MAXHOLD":                       {maxHold: 10000, end: func(*jobServer) {}, isMaxHold: true},
+		"MAXHOLD below the first lease": {maxHold: 6000, end: func(*jobServer) {}, isMaxHold: true},
+		"MAXHOLD was lowered":           {end: func(s *jobServer) { s.do("SEM.RESIZE", "jobs", 1, "MAXHOLD", 1) }, isMaxHold: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := start(t)
+			s := startJobServer(t)
 			s.do("SEM.RESIZE", "jobs", 1, "MAXHOLD", tt.maxHold)
 			p := job(t, s.Addr, "--holder w --lease 9s --grace 2s", cleansUp).start()
 			p.readPID("pid")
@@ -215,15 +204,15 @@ func TestSemctlRenewalUsesRotatedClientCertificate(t *testing.T) {
 	t.Parallel()
 	serverCert, clientCert := testutil.NewAuthority(t).Issue(t, "127.0.0.1"), testutil.NewAuthority(t).Issue(t, "me")
 	addr := testserver.FreeAddr(t)
-	s := start(t, "--tls-listen", addr, "--tls-cert", serverCert.Certificate, "--tls-key", serverCert.Key,
+	s := startJobServer(t, "--tls-listen", addr, "--tls-cert", serverCert.Certificate, "--tls-key", serverCert.Key,
 		"--tls-client-ca", clientCert.Authority)
-	network := startProxy(t, addr)
+	network := startRelay(t, addr)
 	flags := fmt.Sprintf("--lease 6s --tls-ca %s --tls-cert %s --tls-key %s", serverCert.Authority, clientCert.Certificate, clientCert.Key)
 	p := job(t, network.Addr, flags, untilDone).start()
 	p.readPID("pid")
 
 	testutil.NewAuthority(t).IssueAs(t, filepath.Dir(clientCert.Key), func(*x509.Certificate) {}, "me")
-	testutil.Until(t, "the server loads the new CA", func() bool { return strings.Contains(s.Log(), "reloaded") })
+	s.AwaitLog("reloaded")
 	network.Break()
 	s.await("renewals", s.info()["renewals"]+2)
 	p.finish()

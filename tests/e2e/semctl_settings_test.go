@@ -8,22 +8,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/semserver/semserver/internal/testing/proxy"
-	"github.com/semserver/semserver/internal/testing/redisd"
 )
-
-func startRedisMode(t *testing.T) *server {
-	config := serverConfig()
-	config.Redis = redisd.Run(t).URL()
-	return &server{Node: config.Start(t), t: t}
-}
-
-// output runs semctl, which must succeed, and returns what it has printed.
-func output(t *testing.T, addr, args string) string {
-	t.Helper()
-	return command(t, addr, "semctl "+args).start().wantExit(0).output.String()
-}
 
 // applyFile starts "semctl apply" with a file on stdin.
 func applyFile(t *testing.T, addr, file string) *shellCommand {
@@ -38,12 +23,11 @@ func TestSemctlMoveFromRedisModeToACluster(t *testing.T) {
 	page := must(os.ReadFile("../../docs/guides/settings-file.md"))
 	script := regexp.MustCompile("(?s)```sh\n( *set -e.*?)```").FindSubmatch(page)[1]
 
-	old := startRedisMode(t)
-	cluster := serverConfig().StartCluster(t, 3)
-	balancer := must(proxy.Start(cluster.Addrs()...))
-	t.Cleanup(func() { balancer.Close() })
+	old := startJobServerOnRedis(t)
+	cluster := jobServerConfig().StartCluster(t, 3)
+	balancer := startRelay(t, cluster.Addrs()...)
 
-	output(t, old.Addr, "create jobs 1 --lease 1m --max-lease 1h --quarantine 5s --max-waiters 9 --rate 950/1m --rate-burst 50 --budget 2000/1h")
+	semctlOutput(t, old.Addr, "create jobs 1 --lease 1m --max-lease 1h --quarantine 5s --max-waiters 9 --rate 950/1m --rate-burst 50 --budget 2000/1h")
 	redisMode := old.Dial()
 	redisMode.Want("OK", "SEM.CREATE", "ahead \xff", 2, "MINTOKEN", time.Now().AddDate(10, 0, 0).UnixMicro())
 	highest := redisMode.Acquire("ahead \xff", "HOLDER", "h")
@@ -56,14 +40,14 @@ func TestSemctlMoveFromRedisModeToACluster(t *testing.T) {
 
 	move := command(t, "", `env OLD="$1" NEW="$2" sh -c "$0"`, string(script), old.Addr, balancer.Addr).start()
 	move.awaitOutput("jobs is not drained")
-	if got := output(t, balancer.Addr, "list"); got != "no semaphores\n" {
+	if got := semctlOutput(t, balancer.Addr, "list"); got != "no semaphores\n" {
 		t.Fatalf("the cluster has semaphores while a permit is held in Redis:\n%s", got)
 	}
 	redisMode.Want(int64(1), "SEM.RELEASE", "jobs", "h")
 	move.wantExit(0).awaitOutput("3 created")
 
 	const export = "export --no-min-token"
-	if got, want := output(t, balancer.Addr, export), output(t, old.Addr, export); got != want {
+	if got, want := semctlOutput(t, balancer.Addr, export), semctlOutput(t, old.Addr, export); got != want {
 		t.Errorf("the cluster has:\n%s\nRedis has:\n%s", got, want)
 	}
 
@@ -93,7 +77,7 @@ func TestSemctlMoveFromRedisModeToACluster(t *testing.T) {
 
 func TestSemctlApplyInRedisMode(t *testing.T) {
 	t.Parallel()
-	s := startRedisMode(t)
+	s := startJobServerOnRedis(t)
 	const first = "semaphores:\n  - name: a\n    capacity: 1\n"
 	for unsupported, want := range map[string]string{
 		"  - {name: b, capacity: 100001}":                                   `line 4: semaphore "b": .*100000 in Redis mode`,
@@ -102,7 +86,7 @@ func TestSemctlApplyInRedisMode(t *testing.T) {
 	} {
 		applyFile(t, s.Addr, first+unsupported).wantExit(1).awaitOutput(want + ".*nothing was changed")
 	}
-	if got := output(t, s.Addr, "list"); got != "no semaphores\n" {
+	if got := semctlOutput(t, s.Addr, "list"); got != "no semaphores\n" {
 		t.Fatalf("a rejected file has created:\n%s", got)
 	}
 
@@ -110,7 +94,7 @@ func TestSemctlApplyInRedisMode(t *testing.T) {
 		"    max-waiters: 6\n    rate: 7/1s\n    budget: 8/1s\n"
 	for _, file := range []string{first, first + settings, first} {
 		applyFile(t, s.Addr, file).wantExit(0)
-		if got := output(t, s.Addr, "export --no-min-token"); got != file {
+		if got := semctlOutput(t, s.Addr, "export --no-min-token"); got != file {
 			t.Errorf("applied:\n%s\nexported:\n%s", file, got)
 		}
 	}
@@ -118,7 +102,7 @@ func TestSemctlApplyInRedisMode(t *testing.T) {
 
 func TestSemctlApplyThatStopsHalfwayPrintsWhatItHasChanged(t *testing.T) {
 	t.Parallel()
-	s := start(t, "--max-semaphores", "1")
+	s := startJobServer(t, "--max-semaphores", "1")
 	const file = "semaphores:\n- {name: b, capacity: 1}\n- {name: jobs, capacity: 5}"
 
 	applyFile(t, s.Addr, file).wantExit(1).awaitOutput(`\Aupdate jobs\n  capacity: 1 -> 5\n` +

@@ -11,8 +11,8 @@ import (
 
 // startTwo starts a server on which "jobs" and "seats" have one permit each. A job with the flag "--sem seats" takes
 // them in that order.
-func startTwo(t *testing.T) (jobs, seats *server) {
-	jobs = start(t)
+func startTwo(t *testing.T) (jobs, seats *jobServer) {
+	jobs = startJobServer(t)
 	jobs.do("SEM.CREATE", "seats", 1)
 	return jobs, jobs.on("seats")
 }
@@ -33,25 +33,25 @@ func TestSemctlFailedWaitLeavesNeitherHeld(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		flags  string
-		fail   func(*server, *shellCommand) // nil if the wait fails by itself
+		fail   func(*jobServer, *shellCommand) // nil if the wait fails by itself
 		status int
 		output string
 	}{
 		"timeout": {flags: "--wait 1s --lease 1h", status: 75, output: "seats: no permit available"},
 		"signal": {
 			flags:  "--lease 1h",
-			fail:   func(_ *server, p *shellCommand) { p.Process.Signal(syscall.SIGTERM) },
+			fail:   func(_ *jobServer, p *shellCommand) { p.Process.Signal(syscall.SIGTERM) },
 			status: 143,
 		},
 		"canceled": {
 			flags:  "--lease 1h",
-			fail:   func(s *server, _ *shellCommand) { s.do("SEM.CANCEL", "seats", "w") },
+			fail:   func(s *jobServer, _ *shellCommand) { s.do("SEM.CANCEL", "seats", "w") },
 			status: 75,
 			output: "seats: no permit available",
 		},
 		"earlier permit lost": {
 			flags:  "--wait 1h --lease 6s --on-lost keep",
-			fail:   func(s *server, _ *shellCommand) { s.do("SEM.RELEASE", "jobs", "w") },
+			fail:   func(s *jobServer, _ *shellCommand) { s.do("SEM.RELEASE", "jobs", "w") },
 			status: 75,
 			output: "jobs: permit lost.*\n.*jobs: no permit available",
 		},
@@ -116,7 +116,7 @@ func TestSemctlLostPermitStopsJobAndFreesOthers(t *testing.T) {
 }
 
 // startWithShortLease starts a job whose permit of "seats" has a much shorter lease than its other permits.
-func startWithShortLease(s *server, addr string) *shellCommand {
+func startWithShortLease(s *jobServer, addr string) *shellCommand {
 	s.do("SEM.RESIZE", "seats", 1, "LEASE", 6000)
 	p := job(s.t, addr, "--sem seats"+lastSemaphore+"--json", stubborn).start()
 	p.awaitOutput(`"started"`)
@@ -127,7 +127,7 @@ func startWithShortLease(s *server, addr string) *shellCommand {
 func TestSemctlJobEndsBeforeShortestLeaseWhenServerIsUnreachable(t *testing.T) {
 	t.Parallel()
 	_, seats := startTwo(t)
-	network := startProxy(t, seats.Addr)
+	network := startRelay(t, seats.Addr)
 	p := startWithShortLease(seats, network.Addr)
 	network.Silence()
 	wantDeadBeforeExpiry(seats, p)
@@ -161,7 +161,7 @@ func TestSemctlFailOpenBetweenPermits(t *testing.T) {
 			t.Parallel()
 			jobs, seats := startTwo(t)
 			seats.occupy()
-			network := startProxy(t, jobs.Addr)
+			network := startRelay(t, jobs.Addr)
 			script := `echo "token '$SEM_TOKEN_1$SEM_TOKEN_2'"; ` + untilDone + "exit 7"
 			p := job(t, network.Addr, "--sem seats --on-unavailable run "+test.flags, script).start()
 			seats.await("waiters", 1)
@@ -179,7 +179,7 @@ func TestSemctlFailOpenBetweenPermits(t *testing.T) {
 func TestSemctlFloodDoesNotDelayOtherNarrowLimit(t *testing.T) {
 	t.Parallel()
 	const floodSize = 10
-	flooded := start(t)
+	flooded := startJobServer(t)
 	flooded.do("SEM.CREATE", "quiet", 1)
 	flooded.do("SEM.CREATE", "wide", 2)
 

@@ -5,14 +5,11 @@ import (
 	"os"
 	"syscall"
 	"testing"
-
-	"github.com/semserver/semserver/internal/testing/resptest"
-	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestSemctlSignalsReachEveryProcessOfTheJob(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2} {
 		script := fmt.Sprintf(`trap 'exit 9' %d; sh -c 'trap "echo child signaled; exit" %[1]d; %s'`, sig, untilDone)
 		p := job(t, s.Addr, "", script).start()
@@ -25,7 +22,7 @@ func TestSemctlSignalsReachEveryProcessOfTheJob(t *testing.T) {
 
 func TestSemctlSignalEndsStoppedJob(t *testing.T) {
 	t.Parallel()
-	p := job(t, start(t).Addr, "", `(until grep -q stopped /proc/$$/status; do sleep 0.05; done; echo $$ >pid) & kill -STOP $$`).start()
+	p := job(t, startJobServer(t).Addr, "", `(until grep -q stopped /proc/$$/status; do sleep 0.05; done; echo $$ >pid) & kill -STOP $$`).start()
 	pid := p.readPID("pid")
 	p.Process.Signal(syscall.SIGTERM)
 	awaitDeath(t, pid)
@@ -34,13 +31,13 @@ func TestSemctlSignalEndsStoppedJob(t *testing.T) {
 
 func TestSemctlIgnoredSignalStaysIgnored(t *testing.T) {
 	t.Parallel()
-	p := command(t, start(t).Addr, `nohup semctl run --sem jobs -- sh -c 'kill -HUP $PPID $$; sleep 0.2'`)
+	p := command(t, startJobServer(t).Addr, `nohup semctl run --sem jobs -- sh -c 'kill -HUP $PPID $$; sleep 0.2'`)
 	p.start().wantExit(0)
 }
 
 func TestSemctlLeftoverProcessesEndBeforeRelease(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	for _, script := range []string{
 		`sleep 1000 & echo $! >pid`,
 		`trap "" TERM; sleep 1000 & echo $! >pid`,
@@ -63,12 +60,12 @@ const findSibling = `grep -ls "^PPid:.$PPID$" /proc/[0-9]*/status | cut -d/ -f3 
 func TestSemctlKillingSemctlByNameSparesWatchdog(t *testing.T) {
 	t.Parallel()
 	script := findSibling + "; cd /proc/$(cat watchdog) && ! grep semctl comm cmdline"
-	job(t, start(t).Addr, "", script).start().wantExit(0)
+	job(t, startJobServer(t).Addr, "", script).start().wantExit(0)
 }
 
 func TestSemctlJobStartsAfterSemctlIsDeleted(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	release := s.occupy()
 	p := command(t, s.Addr, `sh -c 'cp "$0" copy && exec ./copy run --sem jobs -- true' "$0"`, semctlPath(t)).start()
 	s.await("waiters", 1)
@@ -81,13 +78,13 @@ func TestSemctlJobStartsAfterSemctlIsDeleted(t *testing.T) {
 
 func TestSemctlWatchdogExitsToo(t *testing.T) {
 	t.Parallel()
-	p := job(t, start(t).Addr, "--lease 1h", findSibling).start().wantExit(0)
+	p := job(t, startJobServer(t).Addr, "--lease 1h", findSibling).start().wantExit(0)
 	awaitDeath(t, p.readPID("watchdog"))
 }
 
 func TestSemctlSignalInterruptsWait(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		release := s.occupy()
 		run, acquire := job(t, s.Addr, "", "true").start(), command(t, s.Addr, "semctl acquire jobs --wait 1m").start()
@@ -103,7 +100,7 @@ func TestSemctlSignalInterruptsWait(t *testing.T) {
 
 func TestSemctlGrantRacingWithSignalIsReleased(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	for range 20 {
 		release := s.occupy()
 		p := job(t, s.Addr, "--lease 1h", "exec sleep 1000").start()
@@ -117,7 +114,7 @@ func TestSemctlGrantRacingWithSignalIsReleased(t *testing.T) {
 
 func TestSemctlSignalInterruptsRelease(t *testing.T) {
 	t.Parallel()
-	network := startProxy(t, start(t).Addr)
+	network := startRelay(t, startJobServer(t).Addr)
 	p := job(t, network.Addr, "--lease 1h", untilDone+"exit 5").start()
 	p.readPID("pid")
 	network.Silence()
@@ -135,7 +132,7 @@ func TestSemctlSurvivesClosedOutput(t *testing.T) {
 	}
 	r.Close()
 	defer w.Close()
-	s := start(t)
+	s := startJobServer(t)
 	p := job(t, s.Addr, "--json", "exit 5")
 	p.Stderr = w
 	p.start().wantExit(5)
@@ -145,19 +142,4 @@ func TestSemctlSurvivesClosedOutput(t *testing.T) {
 	p.Stdout = w
 	p.start().wantExit(70)
 	s.wantIdle()
-}
-
-func TestSemctlInterruptedBenchReportsAndCleansUp(t *testing.T) {
-	t.Parallel()
-	s := startEmpty(t)
-	names := func() []any { return s.do("SEM.SCAN", 0).([]any)[1].([]any) }
-	p := command(t, s.Addr, "semctl bench --for 1h --warmup 0s -c 2 --capacity 1 --wait 1m --hold 50ms --json").start()
-	testutil.Until(t, "the benchmark runs", func() bool {
-		return len(names()) > 0 && resptest.NewClient(t, s.Addr).Info(names()[0].(string))["releases"] > 2
-	})
-	p.Process.Signal(os.Interrupt)
-	p.wantExit(0).awaitOutput(`"granted":[1-9]`)
-	if left := names(); len(left) > 0 {
-		t.Errorf("semaphores left behind: %v", left)
-	}
 }

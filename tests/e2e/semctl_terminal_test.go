@@ -8,8 +8,8 @@ import (
 )
 
 // shell opens an interactive bash whose prompt shows the last exit status.
-func (s *server) shell() *terminal.Terminal {
-	term := terminal.New(s.t, environment(s.t, s.Addr))
+func (s *jobServer) shell() *terminal.Terminal {
+	term := terminal.New(s.t, semctlEnv(s.t, s.Addr))
 	term.Start(80, 24, `HISTFILE= PS1='[$?] ' exec bash --norc -i`)
 	term.Await("[0]")
 	return term
@@ -24,7 +24,7 @@ func foreground(term *terminal.Terminal) {
 
 func TestSemctlStatusLineIsErasedWhenJobStarts(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	release := s.occupy()
 	term := s.shell()
 	term.Enter("semctl run --sem jobs -- true &")
@@ -40,7 +40,7 @@ func TestSemctlStatusLineIsErasedWhenJobStarts(t *testing.T) {
 
 func TestSemctlJobControl(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	term := s.shell()
 	term.Enter(`semctl run --sem jobs --lease 1h -- sh -c 'trap "exit 4" INT; while read a; do echo got $a; done'`)
 	s.await("in_use", 1)
@@ -58,7 +58,7 @@ func TestSemctlJobControl(t *testing.T) {
 
 func TestSemctlBackgroundJobStopsWhenItReads(t *testing.T) {
 	t.Parallel()
-	term := start(t).shell()
+	term := startJobServer(t).shell()
 	term.Enter("set -b; semctl run --sem jobs --lease 1h -- sh -c 'read a; exit $a' &")
 	term.Await("Stopped")
 	foreground(term)
@@ -68,7 +68,7 @@ func TestSemctlBackgroundJobStopsWhenItReads(t *testing.T) {
 
 func TestSemctlJobPromptsWhileStdinIsRedirected(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	term := s.shell()
 	term.Enter("semctl run --sem jobs -- sh -c 'read a </dev/tty; exit $a' </dev/null")
 	s.await("in_use", 1)
@@ -78,7 +78,7 @@ func TestSemctlJobPromptsWhileStdinIsRedirected(t *testing.T) {
 
 func TestSemctlTerminalIsRestoredIfJobCannotStart(t *testing.T) {
 	t.Parallel()
-	term := start(t).shell()
+	term := startJobServer(t).shell()
 	term.Enter("cd " + t.TempDir() + "; touch empty; chmod +x empty; sh -c 'semctl run --sem jobs ./empty; read a; exit $a'")
 	term.Await("exec format error")
 	term.Enter("5")
@@ -87,7 +87,7 @@ func TestSemctlTerminalIsRestoredIfJobCannotStart(t *testing.T) {
 
 func TestSemctlConfirmationPrompt(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	for _, tc := range []struct{ keys, want string }{{"Enter", "[64]"}, {"C-c", "[130]"}, {"y Enter", "deleted"}} {
 		term := s.shell()
 		term.Enter("semctl delete jobs")
@@ -99,7 +99,7 @@ func TestSemctlConfirmationPrompt(t *testing.T) {
 
 func TestSemctlOutageIsReportedWhileRetrying(t *testing.T) {
 	t.Parallel()
-	s := start(t)
+	s := startJobServer(t)
 	s.Kill()
 	term := s.shell()
 	term.Enter("semctl list --timeout 1m")
@@ -110,7 +110,7 @@ func TestSemctlOutageIsReportedWhileRetrying(t *testing.T) {
 
 func TestSemctlTop(t *testing.T) {
 	t.Parallel()
-	s := start(t, "--node-id", "alpha")
+	s := startJobServer(t, "--node-id", "alpha")
 	s.occupy()
 	term := s.shell()
 	term.Enter("semctl top --interval 100ms")

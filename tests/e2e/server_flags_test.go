@@ -1,11 +1,12 @@
 package e2e
 
 import (
+	"crypto/x509"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/resptest"
@@ -60,16 +61,10 @@ func TestServerEnforcesItsLimits(t *testing.T) {
 
 func TestServerChangedPasswordNeedsNoRestart(t *testing.T) {
 	t.Parallel()
-	file := filepath.Join(t.TempDir(), "password")
-	write := func(password string) {
-		if err := os.WriteFile(file, []byte(password+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write("old")
+	file := tempFile(t, "old\n")
 	n := testserver.Start(t, "--password-file", file)
 	n.Dial().Want("OK", "AUTH", "old")
-	write("secret")
+	writeFile(t, file, "secret\n")
 	c := n.Dial()
 	testutil.Until(t, "the new password is accepted", func() bool {
 		reply, err := c.Do("AUTH", "secret")
@@ -102,4 +97,26 @@ func TestServerMaxMemoryRejectsNewHolders(t *testing.T) {
 	c.Acquire("pool", "HOLDER", 0, "PERSIST", "FRESH", "LABEL", label)
 	c.Want(1, "SEM.RELEASE", "pool", 0)
 	c.Acquire("pool", "HOLDER", "n", "LABEL", label)
+}
+
+func TestServerReloadsOnSIGHUP(t *testing.T) {
+	t.Parallel()
+	config := tempFile(t, "")
+	password := tempFile(t, "old")
+	old, next := testutil.NewAuthority(t), testutil.NewAuthority(t)
+	files := old.Issue(t, "127.0.0.1")
+	n := testserver.Start(t, append(tlsFlags(files), "--config", config, "--password-file", password)...)
+
+	writeFile(t, config, "log-level: grant")
+	writeFile(t, password, "new")
+	next.IssueAs(t, filepath.Dir(files.Key), func(*x509.Certificate) {}, "127.0.0.1")
+	n.Signal(syscall.SIGHUP)
+	n.AwaitLog("configuration reloaded")
+
+	c := dialTLS(t, n.Addr, clientTLS(t, next, files))
+	c.MustSend("AUTH", "old")
+	c.WantError("WRONGPASS")
+	c.Want("OK", "AUTH", "new")
+	c.Acquire("pool", "CAPACITY", 1)
+	n.AwaitLog("granted")
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,22 +14,6 @@ import (
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
-
-func tlsFlags(p testutil.CertFiles) []string {
-	return []string{"--tls-cert", p.Certificate, "--tls-key", p.Key}
-}
-
-// clientTLS returns a configuration that trusts ca and presents a client certificate.
-func clientTLS(t *testing.T, ca *testutil.Authority, clientFiles testutil.CertFiles) *tls.Config {
-	t.Helper()
-	pair, err := tls.LoadX509KeyPair(clientFiles.Certificate, clientFiles.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
-	cfg.RootCAs.AddCert(ca.Certificate)
-	return cfg
-}
 
 func dialTLS(t *testing.T, addr string, cfg *tls.Config) *resptest.Client {
 	t.Helper()
@@ -53,44 +36,6 @@ func withAndWithoutTLS(t *testing.T, test func(t *testing.T, dial func() *respte
 		n, cfg := testserver.Start(t, tlsFlags(files)...), clientTLS(t, ca, files)
 		test(t, func() *resptest.Client { return dialTLS(t, n.Addr, cfg) })
 	})
-}
-
-// runRedisCLI runs one command and returns its output.
-func runRedisCLI(t *testing.T, addr string, args ...string) string {
-	t.Helper()
-	i := strings.LastIndexByte(addr, ':')
-	out, err := exec.CommandContext(t.Context(), "redis-cli",
-		append([]string{"-h", strings.Trim(addr[:i], "[]"), "-p", addr[i+1:]}, args...)...).CombinedOutput()
-	if err != nil {
-		return fmt.Sprintf("%s%v", out, err)
-	}
-	return strings.TrimSpace(string(out))
-}
-
-func TestServerAcceptsRedisCLIWithCertificates(t *testing.T) {
-	t.Parallel()
-	ca := testutil.NewAuthority(t)
-	server, clientFiles := ca.Issue(t, "127.0.0.1", "::1"), ca.Issue(t, "me")
-	for _, listen := range []string{"127.0.0.1", "::1"} {
-		n := testserver.Config{Flags: append(tlsFlags(server), "--tls-client-ca", server.Authority)}.New(t)
-		n.Addr = testserver.FreeAddrOn(t, listen)
-		n.Start()
-		trust := []string{"--tls", "--cacert", clientFiles.Authority}
-		withCert := append(trust, "--cert", clientFiles.Certificate, "--key", clientFiles.Key)
-
-		if got, want := runRedisCLI(t, n.Addr, append(withCert, "SEM.CREATE", "pool", "2")...), "OK"; got != want {
-			t.Errorf("%s: got %q, want %q", listen, got, want)
-		}
-		if got, want := runRedisCLI(t, n.Addr, append(withCert, "-3", "SEM.ACQUIRE", "pool", "HOLDER", "me")...), "me"; !strings.Contains(got, want) {
-			t.Errorf("%s: got %q, want a grant to %q", listen, got, want)
-		}
-		if got, want := runRedisCLI(t, n.Addr, append(trust, "PING")...), "certificate required"; !strings.Contains(got, want) && !strings.Contains(got, "Server closed") {
-			t.Errorf("%s, no certificate: got %q, want %q", listen, got, want)
-		}
-		if got, want := runRedisCLI(t, n.Addr, "PING"), "this port requires TLS"; !strings.Contains(got, want) {
-			t.Errorf("%s, no TLS: got %q, want %q", listen, got, want)
-		}
-	}
 }
 
 func TestServerTLSAndPlaintextPorts(t *testing.T) {
@@ -129,12 +74,10 @@ func TestServerReloadsCertificates(t *testing.T) {
 	a.Want("PONG", "PING")
 
 	testutil.WritePEM(t, files.Key, "PRIVATE KEY", []byte("half a file"))
-	testutil.Until(t, "the invalid key is logged", func() bool {
-		return strings.Contains(n.Log(), "certificate for clients not reloaded; keeping the previous one")
-	})
+	n.AwaitLog("certificate for clients not reloaded; keeping the previous one")
 	dialTLS(t, n.Addr, clientTLS(t, old, old.Issue(t, "me"))).Want("PONG", "PING")
 	next.IssueAs(t, filepath.Dir(files.Key), func(*x509.Certificate) {}, "127.0.0.1")
-	testutil.Until(t, "the reload is logged", func() bool { return strings.Contains(n.Log(), "certificate for clients reloaded") })
+	n.AwaitLog("certificate for clients reloaded")
 
 	a.Want("PONG", "PING")
 	dialTLS(t, n.Addr, clientTLS(t, next, newClientFiles)).Want("PONG", "PING")

@@ -109,16 +109,17 @@ func (c *Client) CheckUsage(key string, inUse, available, waiters int64) error {
 // AwaitWaiters waits until the semaphore has n waiters.
 func (c *Client) AwaitWaiters(key string, n int64) {
 	c.Helper()
-	c.awaitInfo(key, "waiters", n)
+	c.AwaitInfo(key, "waiters", n)
 }
 
 // AwaitReconnects waits until the semaphore has no disconnected waiters.
 func (c *Client) AwaitReconnects(key string) {
 	c.Helper()
-	c.awaitInfo(key, "lost_node_waiters", 0)
+	c.AwaitInfo(key, "lost_node_waiters", 0)
 }
 
-func (c *Client) awaitInfo(key, field string, want int64) {
+// AwaitInfo waits until a field of SEM.INFO has this value.
+func (c *Client) AwaitInfo(key, field string, want int64) {
 	c.Helper()
 	testutil.Await(c.TB, func() error {
 		info := c.Info(key)

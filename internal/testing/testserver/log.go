@@ -1,9 +1,12 @@
 package testserver
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // shownLines is how much of a log a failed test prints.
@@ -17,6 +20,12 @@ var errorLine = regexp.MustCompile(`(?m)^(time=\S+ level=ERROR |\{"time":"[^"]+"
 
 // Log returns what the latest process has logged so far, one JSON object per line.
 func (n *Node) Log() string { return n.current().Log() }
+
+// AwaitLog waits until the latest process has logged a text.
+func (n *Node) AwaitLog(text string) {
+	n.t.Helper()
+	testutil.Until(n.t, fmt.Sprintf("node %v logs %q", n, text), func() bool { return strings.Contains(n.Log(), text) })
+}
 
 // fullLog returns the logs of all the node's processes.
 func (n *Node) fullLog() string {

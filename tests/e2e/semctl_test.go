@@ -14,100 +14,88 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testing/proxy"
+	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-func TestMain(m *testing.M) {
-	testutil.ResetSignals()
-	m.Run()
-}
-
 // semctlPath returns the path of the binary under test.
 func semctlPath(t *testing.T) string { return testserver.Build(t, "cmd/semctl") }
 
-// must panics if the test environment cannot be set up.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
-// environment puts semctl in the PATH and points it at addr.
-func environment(t *testing.T, addr string) []string {
+// semctlEnv puts semctl in the PATH and points it at addr.
+func semctlEnv(t *testing.T, addr string) []string {
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "SEMCTL_") || strings.HasPrefix(v, "SEMSERVER_")
 	})
 	return append(env, "SEMSERVER_ADDR="+addr, "PATH="+filepath.Dir(semctlPath(t))+":"+os.Getenv("PATH"))
 }
 
-// server is a semserver process. Its helpers refer to the semaphore "jobs", unless it is a result of on.
-type server struct {
+// jobServer is a semserver process. Its helpers refer to the semaphore "jobs", unless it is a result of on.
+type jobServer struct {
 	*testserver.Node
 	t    *testing.T
 	name string // the semaphore; empty for "jobs"
 }
 
 // on returns the same server, with helpers that refer to another semaphore.
-func (s *server) on(name string) *server { return &server{Node: s.Node, t: s.t, name: name} }
+func (s *jobServer) on(name string) *jobServer { return &jobServer{Node: s.Node, t: s.t, name: name} }
 
-func (s *server) semaphore() string { return cmp.Or(s.name, "jobs") }
+func (s *jobServer) semaphore() string { return cmp.Or(s.name, "jobs") }
 
-// serverConfig leaves out the race detector, because the tests renew short leases while many processes run.
-func serverConfig(flags ...string) testserver.Config {
+// jobServerConfig leaves out the race detector, because the tests renew short leases while many processes run.
+func jobServerConfig(flags ...string) testserver.Config {
 	return testserver.Config{Flags: flags, NoRace: true}
 }
 
-// startEmpty starts a server without semaphores.
-func startEmpty(t *testing.T, flags ...string) *server {
-	return &server{Node: serverConfig(flags...).Start(t), t: t}
+// startEmptyJobServer starts a server without semaphores.
+func startEmptyJobServer(t *testing.T, flags ...string) *jobServer {
+	return &jobServer{Node: jobServerConfig(flags...).Start(t), t: t}
 }
 
-// start starts a server on which "jobs" has one permit.
-func start(t *testing.T, flags ...string) *server {
-	s := startEmpty(t, flags...)
+// startJobServer starts a server on which "jobs" has one permit.
+func startJobServer(t *testing.T, flags ...string) *jobServer {
+	s := startEmptyJobServer(t, flags...)
 	s.do("SEM.CREATE", "jobs", 1)
 	return s
 }
 
-func (s *server) do(args ...any) any {
+// startJobServerOnRedis starts a server in Redis mode, without semaphores.
+func startJobServerOnRedis(t *testing.T) *jobServer {
+	config := jobServerConfig()
+	config.Redis = redisd.Run(t).URL()
+	return &jobServer{Node: config.Start(t), t: t}
+}
+
+func (s *jobServer) do(args ...any) any {
 	c := s.Dial()
 	defer c.Close()
 	return c.MustDo(args...)
 }
 
 // occupy takes the permit, and returns a function that releases it.
-func (s *server) occupy() (release func()) {
+func (s *jobServer) occupy() (release func()) {
 	s.do("SEM.ACQUIRE", s.semaphore(), "HOLDER", "other", "PERSIST")
 	return func() { s.do("SEM.RELEASE", s.semaphore(), "other") }
 }
 
-func (s *server) info() map[string]int64 {
+func (s *jobServer) info() map[string]int64 {
 	c := s.Dial()
 	defer c.Close()
 	return c.Info(s.semaphore())
 }
 
 // await waits until a field of SEM.INFO is at least n.
-func (s *server) await(field string, n int64) {
+func (s *jobServer) await(field string, n int64) {
 	s.t.Helper()
 	testutil.Until(s.t, fmt.Sprintf("%s reaches %d", field, n), func() bool { return s.info()[field] >= n })
 }
 
 // wantIdle checks that semctl cleaned up, and did not rely on a lease expiring.
-func (s *server) wantIdle() {
+func (s *jobServer) wantIdle() {
 	s.t.Helper()
 	if info := s.info(); info["in_use"]+info["waiters"]+info["expirations"] != 0 {
 		s.t.Errorf("%s: got %v, want no holders, waiters or expirations", s.semaphore(), info)
 	}
-}
-
-func startProxy(t *testing.T, addr string) *proxy.Proxy {
-	p := must(proxy.Start(addr))
-	t.Cleanup(func() { p.Close() })
-	return p
 }
 
 // shellCommand is a command that runs in its own temporary directory.
@@ -120,7 +108,10 @@ type shellCommand struct {
 // command prepares a shell command line. The command replaces the shell, so it receives signals.
 func command(t *testing.T, addr, line string, args ...string) *shellCommand {
 	p := &shellCommand{t: t, Cmd: exec.CommandContext(t.Context(), "sh", append([]string{"-c", "exec " + line}, args...)...)}
-	p.Dir, p.Env, p.Stdout, p.Stderr = t.TempDir(), environment(t, addr), &p.output, &p.output
+	p.Dir = t.TempDir()
+	p.Env = semctlEnv(t, addr)
+	p.Stdout = &p.output
+	p.Stderr = &p.output
 	p.WaitDelay = 5 * time.Second
 	return p
 }
@@ -189,4 +180,10 @@ func alive(pid int) bool {
 func awaitDeath(t *testing.T, pid int) {
 	t.Helper()
 	testutil.Until(t, "the process exits", func() bool { return !alive(pid) })
+}
+
+// semctlOutput runs semctl, which must succeed, and returns what it has printed.
+func semctlOutput(t *testing.T, addr, args string) string {
+	t.Helper()
+	return command(t, addr, "semctl "+args).start().wantExit(0).output.String()
 }

@@ -3,8 +3,6 @@ package e2e
 import (
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,22 +23,6 @@ semaphores:
     rate: 1/24h
 `
 
-func configPath(t *testing.T) string { return filepath.Join(t.TempDir(), "semserver.yaml") }
-
-// writeConfig writes a file, and returns the flag for it.
-func writeConfig(t *testing.T, path, text string) string {
-	t.Helper()
-	wantErr(t, os.WriteFile(path, []byte(text), 0o600), nil)
-	return "--config=" + path
-}
-
-// reload sends SIGHUP, and waits until the node has logged a text.
-func reload(t *testing.T, n *testserver.Node, logged string) {
-	t.Helper()
-	n.Signal(syscall.SIGHUP)
-	testutil.Until(t, "the log has "+logged, func() bool { return strings.Contains(n.Log(), logged) })
-}
-
 // wantOneGrant lets an application that asks for a capacity of 100 use a semaphore first, from many goroutines.
 func wantOneGrant(t *testing.T, c *client.Client, name string, capacity int64) {
 	t.Helper()
@@ -56,13 +38,13 @@ func wantOneGrant(t *testing.T, c *client.Client, name string, capacity int64) {
 	wg.Wait()
 
 	info, err := c.Info(t.Context(), name)
-	wantErr(t, err, nil)
+	check(t, err)
 	if granted.Load() != 1 || info.Capacity != capacity {
 		t.Fatalf("%s: got %d grants and capacity %d, want 1 and %d", name, granted.Load(), info.Capacity, capacity)
 	}
 }
 
-func TestGoClientTemplateAppliesFromTheFirstGrant(t *testing.T) {
+func TestServerTemplateAppliesFromTheFirstGrant(t *testing.T) {
 	t.Parallel()
 	for mode, start := range map[string]func(t *testing.T, flag string) *testserver.Node{
 		"cluster": func(t *testing.T, flag string) *testserver.Node { return testserver.Start(t, flag) },
@@ -72,27 +54,29 @@ func TestGoClientTemplateAppliesFromTheFirstGrant(t *testing.T) {
 	} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			path := configPath(t)
-			n := start(t, writeConfig(t, path, oneGrantADay))
-			c := open(t, client.Config{Addrs: []string{n.Addr}})
+			path := tempFile(t, oneGrantADay)
+			n := start(t, "--config="+path)
+			c := newClient(t, client.Config{Addrs: []string{n.Addr}})
 			wantOneGrant(t, c, "llm-a", 5)
 			wantTemplateWithoutTheLibrary(t, n)
 
-			writeConfig(t, path, oneGrantADay+"    rat: 2/1s\n")
-			reload(t, n, "line 6: unknown key")
+			writeFile(t, path, oneGrantADay+"    rat: 2/1s\n")
+			n.Signal(syscall.SIGHUP)
+			n.AwaitLog("line 6: unknown key")
 			wantOneGrant(t, c, "llm-b", 5)
 
 			// A new template changes only the semaphores that are created afterwards.
-			writeConfig(t, path, strings.Replace(oneGrantADay, "capacity: 5", "capacity: 7", 1))
-			reload(t, n, "configuration reloaded")
+			writeFile(t, path, strings.Replace(oneGrantADay, "capacity: 5", "capacity: 7", 1))
+			n.Signal(syscall.SIGHUP)
+			n.AwaitLog("configuration reloaded")
 			if err := n.Dial().CheckUsage("llm-a", 1, 4, 0); err != nil {
 				t.Error(err)
 			}
 			_, err := c.Delete(t.Context(), "llm-a", true)
-			wantErr(t, err, nil)
+			check(t, err)
 			wantOneGrant(t, c, "llm-a", 7)
 
-			wantErr(t, c.Create(t.Context(), "llm-explicit", 2, client.CreateOptions{}), nil)
+			check(t, c.Create(t.Context(), "llm-explicit", 2, client.CreateOptions{}))
 			n.Dial().Acquire("llm-explicit")
 			n.Dial().Acquire("llm-explicit") // SEM.CREATE has taken no rate from the template
 		})
@@ -107,7 +91,7 @@ func wantTemplateWithoutTheLibrary(t *testing.T, n *testserver.Node) {
 	raw.Want("QUEUED", "SEM.ACQUIRE", "llm-multi", "CAPACITY", 100)
 	raw.Want("QUEUED", "SEM.ACQUIRE", "llm-multi", "CAPACITY", 100)
 	raw.MustDo("EXEC")
-	wantErr(t, raw.CheckUsage("llm-multi", 1, 4, 0), nil)
+	check(t, raw.CheckUsage("llm-multi", 1, 4, 0))
 
 	raw.Acquire("llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "1")
 	raw.Want("WAITING 600000", "SEM.ACQUIRE", "llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "2")
@@ -115,13 +99,13 @@ func wantTemplateWithoutTheLibrary(t *testing.T, n *testserver.Node) {
 	for range 2 {
 		url := "http://" + n.HTTP + "/v1/semaphores/llm-http/acquire"
 		response, err := http.Post(url, "application/json", strings.NewReader(`{"capacity": 100}`))
-		wantErr(t, err, nil)
-		wantErr(t, response.Body.Close(), nil)
+		check(t, err)
+		check(t, response.Body.Close())
 	}
-	wantErr(t, raw.CheckUsage("llm-http", 1, 4, 0), nil)
+	check(t, raw.CheckUsage("llm-http", 1, 4, 0))
 }
 
-func TestGoClientEachNodeAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
+func TestServerAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
 	t.Parallel()
 	const tenants = 300
 	cluster := testserver.Config{}.NewCluster(t, 3)
@@ -130,13 +114,13 @@ func TestGoClientEachNodeAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
 		for i := range tenants {
 			text += fmt.Sprintf("      - {name: tenant-%d, weight: %d}\n", i, n.Number)
 		}
-		n.Flags = append(n.Flags, writeConfig(t, configPath(t), text))
+		n.Flags = append(n.Flags, "--config", tempFile(t, text))
 	}
 	cluster.Start()
 
 	clients := map[*testserver.Node]*client.Client{}
 	for _, n := range cluster.Nodes {
-		clients[n] = open(t, client.Config{Addrs: []string{n.Addr}, RetryTimeout: testutil.Timeout})
+		clients[n] = newClient(t, client.Config{Addrs: []string{n.Addr}, RetryTimeout: testutil.Timeout})
 	}
 	useEachNode := func(round string) {
 		cluster.Leader()
@@ -147,7 +131,7 @@ func TestGoClientEachNodeAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
 
 			weighted := 0
 			for group, err := range clients[n].Groups(t.Context(), name) {
-				wantErr(t, err, nil)
+				check(t, err)
 				if group.Group != "" && group.Weight == int64(n.Number) {
 					weighted++
 				}

@@ -1,0 +1,164 @@
+package e2e
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
+)
+
+// startBothModes starts several servers in each mode.
+func startBothModes(t testing.TB, flags ...string) map[string]testserver.Nodes {
+	t.Helper()
+	// An election could lose an event.
+	cluster := testserver.StartCluster(t, 3, append([]string{"--election-timeout", "2s"}, flags...)...)
+	url := redisd.Run(t).URL()
+	return map[string]testserver.Nodes{
+		"cluster": cluster.Nodes,
+		"redis":   {testserver.StartRedisMode(t, url, flags...), testserver.StartRedisMode(t, url, flags...)},
+	}
+}
+
+// scrapeBothModes returns the metrics of a server in cluster mode and of one in Redis mode.
+func scrapeBothModes(t *testing.T) [][]byte {
+	t.Helper()
+	// Some metrics exist only with a certificate, a semaphore or an error.
+	cert := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
+	withTLS := func() []string {
+		return append(tlsFlags(cert), "--tls-listen", testserver.FreeAddr(t))
+	}
+
+	var scrapes [][]byte
+	for _, n := range []*testserver.Node{
+		testserver.Start(t, withTLS()...),
+		testserver.StartRedisMode(t, redisd.Run(t).URL(), withTLS()...),
+	} {
+		c := n.Dial()
+		c.MustDo("SEM.CREATE", "api", 0)
+		c.MustDo("SEM.ACQUIRE", "api")
+
+		body, err := httpGet("http://" + n.HTTP + "/metrics")
+		check(t, err)
+		scrapes = append(scrapes, body)
+	}
+	return scrapes
+}
+
+func TestMonitoringMetricNames(t *testing.T) {
+	scrapes := scrapeBothModes(t)
+
+	t.Run("follow the rules of Prometheus", func(t *testing.T) {
+		for _, scrape := range scrapes {
+			problems, err := promlint.New(bytes.NewReader(scrape)).Lint()
+			check(t, err)
+			for _, problem := range problems {
+				t.Errorf("%s: %s", problem.Metric, problem.Text)
+			}
+		}
+	})
+
+	t.Run("in the documentation exist", func(t *testing.T) {
+		doc, err := os.ReadFile("../../docs/operation/monitoring.md")
+		check(t, err)
+		all := bytes.Join(scrapes, nil)
+		for _, match := range regexp.MustCompile("`(semserver_[a-z_]*[a-z])`").FindAllSubmatch(doc, -1) {
+			if name := string(match[1]); !bytes.Contains(all, []byte("# TYPE "+name+" ")) {
+				t.Errorf("no server exports %s", name)
+			}
+		}
+	})
+}
+
+func TestMonitoringAlertsPassTheirUnitTests(t *testing.T) {
+	if out, err := exec.Command("promtool", "test", "rules", "../../deploy/prometheus/alerts_test.yaml").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// startPrometheus scrapes the jobs, and returns its address.
+func startPrometheus(t *testing.T, jobs map[string]testserver.Nodes) string {
+	t.Helper()
+	config := []byte("global: {scrape_interval: 1s}\nscrape_configs:\n")
+	for job, nodes := range jobs {
+		config = fmt.Appendf(config, "- job_name: %s\n  static_configs:\n", job)
+		for _, n := range nodes {
+			config = fmt.Appendf(config, "  - targets: [%q]\n", n.HTTP)
+		}
+	}
+	file := tempFile(t, string(config))
+	addr := testserver.FreeAddr(t)
+	cmd := exec.CommandContext(t.Context(), "prometheus", "--log.level=warn",
+		"--config.file", file, "--storage.tsdb.path", t.TempDir(), "--web.listen-address", addr)
+	cmd.Stderr = t.Output()
+	check(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() })
+	return addr
+}
+
+// hasData returns an error unless a query returns a number.
+func hasData(prometheus, query string) error {
+	body, err := httpGet("http://" + prometheus + "/api/v1/query?query=" + url.QueryEscape("("+query+") >= 0"))
+	if err == nil && !strings.Contains(string(body), `"value":`) {
+		return fmt.Errorf("no data for %s: %s", query, body)
+	}
+	return err
+}
+
+// findInDeploy returns the first group of each match in a file of deploy/.
+func findInDeploy(t *testing.T, file, pattern string) (found []string) {
+	t.Helper()
+	text, err := os.ReadFile("../../deploy/" + file)
+	check(t, err)
+	for _, match := range regexp.MustCompile(pattern).FindAllSubmatch(text, -1) {
+		found = append(found, string(match[1]))
+	}
+	if len(found) == 0 {
+		t.Fatalf("%s does not contain %s", file, pattern)
+	}
+	return found
+}
+
+func TestMonitoringQueriesReturnData(t *testing.T) {
+	jobs := startBothModes(t)
+	prometheus := startPrometheus(t, jobs)
+	for job, nodes := range jobs {
+		c := nodes[0].Dial()
+		succeed(c, "SEM.ACQUIRE", "api", "CAPACITY", 1, "HOLDER", "first", "PERSIST")
+		succeed(c, "SEM.CREATE", "llm", 0, "BUDGET", 1000, 1000)
+		nodes[0].Dial().MustSend("SEM.ACQUIRE", "llm", "WAIT", 600_000)
+		variables := strings.NewReplacer("$job", job, "$semaphore", ".*", "$__rate_interval", "1m")
+		for _, quoted := range findInDeploy(t, "grafana/dashboard.json", `"expr": (".*")`) {
+			var query string
+			check(t, json.Unmarshal([]byte(quoted), &query))
+			if job == "redis" && strings.Contains(query, "semserver_memory_") {
+				continue // only cluster mode has a memory quota
+			}
+			testutil.Await(t, func() error {
+				succeed(c, "SEM.ACQUIRE", "api", "WAIT", 50) // quantiles need traffic
+				return hasData(prometheus, variables.Replace(query))
+			})
+		}
+	}
+	// The servers are healthy, so leave out the thresholds.
+	for _, query := range findInDeploy(t, "prometheus/alerts.yaml", `expr: (.*?)(?: [<>] [\d.]+)?\n`) {
+		testutil.Await(t, func() error { return hasData(prometheus, query) })
+	}
+
+	jobs["cluster"][0].Kill()
+	jobs["cluster"][1].Kill()
+	for _, alert := range []string{"SemserverNoLeader", "SemserverNotReady", "SemserverDown"} {
+		query := findInDeploy(t, "prometheus/alerts.yaml", alert+`\s+expr: (.*)`)[0]
+		testutil.Await(t, func() error { return hasData(prometheus, query) })
+	}
+}
