@@ -23,49 +23,100 @@ linters:
     - usetesting
 
   settings:
-    depguard:
+    depguard: # docs/concepts/design.md, "Packages", explains these rules. Each pattern includes the subpackages.
       rules:
+        product: # contains no test code
+          files:
+            - "$all"
+            - "!${config-path}/tests/**"
+            - "!${config-path}/bench/**"
+            - "!${config-path}/internal/testing/**"
+            - "!${config-path}/semservertest/**"
+            - "!$test"
+          deny:
+            - { pkg: "github.com/semserver/semserver/internal/testing", desc: "only tests may import this" }
+            - { pkg: "github.com/semserver/semserver/tests", desc: "only tests may import this" }
+            - { pkg: "github.com/semserver/semserver/semservertest", desc: "only tests may import this" }
         semaphore: # shared types; depends on no other package
-          files: ["**/semaphore/*.go", "!$test"]
+          files: ["${config-path}/semaphore/**", "!$test"]
           list-mode: strict
-          allow: ["$gostd"]
+          allow:
+            - $gostd
         fsm: # a pure state machine
-          files: ["**/fsm/*.go", "!$test"]
+          files: ["${config-path}/fsm/**", "!$test"]
           list-mode: strict
-          allow: ["$gostd", "github.com/semserver/semserver/internal/backupfile", "github.com/semserver/semserver/semaphore", "github.com/tidwall/btree", "github.com/tinylib/msgp"]
+          allow:
+            - $gostd
+            - github.com/semserver/semserver/fsm
+            - github.com/semserver/semserver/internal/backupfile
+            - github.com/semserver/semserver/semaphore
+            - github.com/tidwall/btree
+            - github.com/tinylib/msgp
           deny:
             - { pkg: "os", desc: "the state machine must not do I/O" }
             - { pkg: "net", desc: "the state machine must not do I/O" }
             - { pkg: "sync", desc: "the state machine is single-threaded" }
             - { pkg: "math/rand", desc: "the state machine must be deterministic" }
             - { pkg: "crypto/rand", desc: "the state machine must be deterministic" }
-        server:
-          files: ["**/server/*.go", "!$test"]
-          deny:
-            - { pkg: "github.com/semserver/semserver/cluster", desc: "the server uses backends only through semaphore.Backend" }
-            - { pkg: "github.com/semserver/semserver/fsm", desc: "the server uses backends only through semaphore.Backend" }
-            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "only cmd/semserver connects these packages" }
-            - { pkg: "github.com/hashicorp", desc: "the server must not depend on Raft" }
         cluster:
-          files: ["**/cluster/*.go", "!$test"]
+          files: ["${config-path}/cluster/**", "!$test"]
           deny:
-            - { pkg: "github.com/semserver/semserver/server", desc: "backends must not depend on a client protocol" }
-            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "only cmd/semserver connects these packages" }
+            - { pkg: "github.com/semserver/semserver/redisbackend", desc: "the backends must not depend on each other" }
+            - { pkg: "github.com/semserver/semserver/server", desc: "a backend must not depend on a client protocol" }
+            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "a backend must not depend on a client protocol" }
+            - { pkg: "github.com/semserver/semserver/internal/wire", desc: "a backend must not depend on a client protocol" }
         redisbackend:
-          files: ["**/redisbackend/**/*.go", "!$test"]
+          files: ["${config-path}/redisbackend/**", "!$test"]
           deny:
-            - { pkg: "github.com/semserver/semserver/cluster", desc: "backends must not depend on each other" }
-            - { pkg: "github.com/semserver/semserver/server", desc: "backends must not depend on a client protocol" }
-            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "backends must not depend on a client protocol" }
+            - { pkg: "github.com/semserver/semserver/cluster", desc: "the backends must not depend on each other" }
+            - { pkg: "github.com/semserver/semserver/fsm", desc: "the backends must not depend on each other" }
+            - { pkg: "github.com/semserver/semserver/server", desc: "a backend must not depend on a client protocol" }
+            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "a backend must not depend on a client protocol" }
+            - { pkg: "github.com/semserver/semserver/internal/wire", desc: "a backend must not depend on a client protocol" }
+        above-the-backends: # the two ports, and all shared packages
+          files: ["${config-path}/server/**", "${config-path}/internal/**", "!${config-path}/internal/testing/**", "!$test"]
+          deny:
+            - { pkg: "github.com/semserver/semserver/cluster", desc: "reach a backend only through semaphore.Backend" }
+            - { pkg: "github.com/semserver/semserver/fsm", desc: "reach a backend only through semaphore.Backend" }
+            - { pkg: "github.com/semserver/semserver/redisbackend", desc: "reach a backend only through semaphore.Backend" }
+            - { pkg: "github.com/hashicorp", desc: "reach a backend only through semaphore.Backend" }
+            - { pkg: "github.com/redis/go-redis", desc: "reach a backend only through semaphore.Backend" }
+        server:
+          files: ["${config-path}/server/**", "!$test"]
+          deny:
+            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "only cmd/semserver connects the two ports" }
+        shared: # backends and clients import these packages too
+          files: ["${config-path}/internal/**", "!${config-path}/internal/httpapi/**", "!${config-path}/internal/testing/**", "!$test"]
+          deny:
+            - { pkg: "github.com/semserver/semserver/server", desc: "a shared package must not depend on a port" }
+            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "a shared package must not depend on a port" }
         client: # imported by users, so keep its dependencies minimal
-          files: ["**/client/*.go", "!$test"]
+          files: ["${config-path}/client/**", "${config-path}/internal/backupfile/**", "${config-path}/internal/resp/**", "!$test"]
           list-mode: strict
-          allow: ["$gostd", "github.com/semserver/semserver/internal/backupfile", "github.com/semserver/semserver/internal/resp", "github.com/semserver/semserver/semaphore", "golang.org/x/sys"]
-        httpapi:
-          files: ["**/httpapi/*.go", "!$test"]
+          allow:
+            - $gostd
+            - github.com/semserver/semserver/client
+            - github.com/semserver/semserver/internal/backupfile
+            - github.com/semserver/semserver/internal/resp
+            - github.com/semserver/semserver/semaphore
+            - golang.org/x/sys
+        semservertest: # imported by users' tests, so it gets none of our other fixtures
+          files: ["${config-path}/semservertest/**", "${config-path}/internal/testing/membackend/**", "!$test"]
+          list-mode: strict
+          allow:
+            - $gostd
+            - github.com/semserver/semserver/fsm
+            - github.com/semserver/semserver/internal/testing/membackend
+            - github.com/semserver/semserver/semaphore
+            - github.com/semserver/semserver/server
+        semctl:
+          files: ["${config-path}/cmd/semctl/**", "${config-path}/cmd/internal/**", "!$test"]
           deny:
-            - { pkg: "github.com/semserver/semserver/cluster", desc: "httpapi reaches backends only through server.Session" }
-            - { pkg: "github.com/semserver/semserver/redisbackend", desc: "httpapi reaches backends only through server.Session" }
+            - { pkg: "github.com/semserver/semserver/cluster", desc: "semctl is a client, and contains no server" }
+            - { pkg: "github.com/semserver/semserver/fsm", desc: "semctl is a client, and contains no server" }
+            - { pkg: "github.com/semserver/semserver/redisbackend", desc: "semctl is a client, and contains no server" }
+            - { pkg: "github.com/semserver/semserver/server", desc: "semctl is a client, and contains no server" }
+            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "semctl is a client, and contains no server" }
     errcheck:
       exclude-functions:
         # Not actionable: the next read or write reports a broken connection.
