@@ -6,13 +6,13 @@ import (
 	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
-func TestClusterGrantSurvivesLeaderCrash(t *testing.T) {
+func TestClusterGrantSurvivesLeaderShutdown(t *testing.T) {
 	t.Parallel()
 	cluster := testserver.StartCluster(t, 3)
 	leader := cluster.Leader()
 	grant := leader.Dial().Acquire("pool", "CAPACITY", 1, "HOLDER", "a", "LEASE", 600_000)
 
-	leader.Kill()
+	leader.Stop()
 
 	c := cluster.Leader().Dial()
 	c.Want(1, "SEM.CHECK", "pool", "a", grant.Token)

@@ -91,26 +91,6 @@ func TestServerRestartKeepsQueuePositions(t *testing.T) {
 	admin.AwaitQueue("pool", names...)
 }
 
-func TestServerLeaseContinuesAfterACrash(t *testing.T) {
-	t.Parallel()
-	n := testserver.Start(t)
-	a := n.Dial()
-	a.Want("OK", "SEM.CREATE", "pool", 1)
-	began := time.Now()
-	old := a.Acquire("pool", "HOLDER", "a", "LEASE", 1500)
-	n.Kill()
-
-	n.Start()
-	b := n.Dial()
-	g := b.Acquire("pool", "HOLDER", "b", "WAIT", 60000)
-	if took := time.Since(began); took < 1500*time.Millisecond {
-		t.Errorf("a lease of 1.5s expired after %v", took)
-	}
-	if g.Token <= old.Token {
-		t.Errorf("token: got %d, want more than %d", g.Token, old.Token)
-	}
-}
-
 func TestServerShutdownSignals(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		t.Run(signal.String(), func(t *testing.T) {

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -8,83 +9,125 @@ import (
 	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
+// A waiter with a long WAIT must survive the outage, and get its permit afterwards.
 func TestRequestsFailPromptlyWithoutQuorum(t *testing.T) {
-	for name, disable := range map[string]func(*testserver.Node){
-		"nodes killed": (*testserver.Node).Kill,
-		"nodes paused": (*testserver.Node).Pause,
+	t.Parallel()
+	const (
+		hold      = 2 * time.Second
+		shortWait = 3 * time.Second
+		longWait  = 10 * time.Minute
+	)
+	for name, test := range map[string]struct {
+		followerSurvives bool
+		disable          func(*testserver.Node)
+	}{
+		"leader, others killed":   {disable: (*testserver.Node).Kill},
+		"leader, others paused":   {disable: (*testserver.Node).Pause},
+		"follower, others killed": {disable: (*testserver.Node).Kill, followerSurvives: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			withoutQuorum(t, disable)
+			cluster := startCluster(t, 3, "--hold", hold.String())
+			survivor := cluster.Leader()
+			if test.followerSurvives {
+				survivor = cluster.Followers()[0]
+			}
+			others := cluster.Without(survivor)
+
+			c := survivor.Dial()
+			c.Want("OK", "SEM.CREATE", "pool", 1)
+			held := c.Acquire("pool", "HOLDER", "a", "LEASE", longWait.Milliseconds())
+			patient := survivor.Dial()
+			patient.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "patient", "WAIT", longWait.Milliseconds())
+			c.AwaitQueue("pool", "patient")
+			impatient := sendPending(survivor, shortWait, "SEM.ACQUIRE", "pool", "HOLDER", "impatient", "WAIT", shortWait.Milliseconds())
+			c.AwaitQueue("pool", "patient", "impatient")
+
+			sendEachCommand := func(waiter string) []pendingRequest {
+				var all []pendingRequest
+				for _, args := range [][]any{
+					{"SEM.ACQUIRE", "pool", "HOLDER", "b"},
+					{"SEM.ACQUIRE", "new", "CAPACITY", 1},
+					{"SEM.RENEW", "pool", "a"},
+					{"SEM.RELEASE", "pool", "b"},
+					{"SEM.CHECK", "pool", "a", held.Token},
+					{"SEM.CREATE", "other", 1},
+					{"SEM.CANCEL", "pool", "b"},
+					{"SEM.RESIZE", "pool", 1},
+					{"SEM.RECONCILE", "pool"},
+					{"SEM.DELETE", "other"},
+					{"SEM.INFO", "pool"},
+					{"SEM.HOLDERS", "pool"},
+					{"SEM.WAITERS", "pool"},
+					{"SEM.SCAN", 0},
+				} {
+					all = append(all, sendPending(survivor, hold, args...))
+				}
+				return append(all, sendPending(survivor, time.Second, "SEM.ACQUIRE", "pool", "HOLDER", waiter, "WAIT", 1000))
+			}
+
+			// The survivor has not noticed the fault yet, so the early requests may reach a log.
+			for _, n := range others {
+				test.disable(n)
+			}
+			early := sendEachCommand("early")
+
+			// Once it knows that there is no leader, it can promise that a request has no effect.
+			survivor.AwaitRaft("no leader", func(s testserver.RaftStatus) bool { return s.Leader == "" })
+			late := sendEachCommand("late")
+			late = append(late, sendPending(survivor, hold, "SEM.ACQUIRE", "pool", "WAIT", longWait.Milliseconds()))
+
+			for _, request := range early {
+				request.wantReply("CLUSTERDOWN", "UNCERTAIN")
+			}
+			impatient.wantReply("UNCERTAIN", nil) // null if it timed out before the quorum was lost
+			for _, request := range late {
+				request.wantReply("CLUSTERDOWN")
+			}
+			c.Want("PONG", "PING")
+			awaitHealth(t, survivor, "CLUSTERDOWN")
+
+			others[0].Resume()
+			others[0].Start()
+			cluster.Leader()
+			c.Want(1, "SEM.CHECK", "pool", "a", held.Token)
+			c.Want(1, "SEM.RELEASE", "pool", "a", "TOKEN", held.Token)
+			if g := patient.Granted(); g.Token <= held.Token {
+				t.Errorf("got token %d after %d, want a larger one", g.Token, held.Token)
+			}
+			c.AwaitQueue("pool") // requests that got UNCERTAIN have left the queue
 		})
 	}
 }
 
-func withoutQuorum(t *testing.T, disable func(*testserver.Node)) {
-	const hold, wait = 2 * time.Second, 3 * time.Second
-	cluster := startCluster(t, 3, "--hold", hold.String())
-	survivor := cluster.Leader()
-	c := survivor.Dial()
-	c.Want("OK", "SEM.CREATE", "lock", 1)
-	g := c.Acquire("lock", "HOLDER", "a", "LEASE", 60_000)
-	before := survivor.Dial()
-	before.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "before", "WAIT", wait.Milliseconds())
-	start := time.Now()
-	c.AwaitQueue("lock", "before")
-
-	for _, n := range cluster.Without(survivor) {
-		disable(n)
-	}
-
-	pending := []pendingRequest{{before, wait, start, "existing waiter"}}
-	for desc, args := range map[string][]any{
-		"acquire": {"SEM.ACQUIRE", "lock", "HOLDER", "b"}, "renew": {"SEM.RENEW", "lock", "a", "LEASE", 60_000},
-		"release": {"SEM.RELEASE", "lock", "b"}, "check": {"SEM.CHECK", "lock", "a", g.Token}, "info": {"SEM.INFO", "lock"},
-		"create": {"SEM.CREATE", "window", 1}, "waiters": {"SEM.WAITERS", "lock"},
-	} {
-		req := pendingRequest{survivor.Dial(), hold, time.Now(), desc}
-		req.MustSend(args...)
-		pending = append(pending, req)
-	}
-	waiting := pendingRequest{survivor.Dial(), wait, time.Now(), "new waiter"}
-	waiting.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "c", "WAIT", wait.Milliseconds())
-	for _, req := range append(pending, waiting) {
-		req.expectFailure()
-	}
-	awaitHealth(t, survivor, "CLUSTERDOWN")
-
-	for _, n := range cluster.Without(survivor) {
-		n.Resume()
-		n.Launch()
-	}
-	cluster.Leader()
-	c.Want(1, "SEM.CHECK", "lock", "a", g.Token)
-	c.Want(1, "SEM.RELEASE", "lock", "a")
-	c.Acquire("lock", "HOLDER", "d", "WAIT", 20_000)
-}
-
-// pendingRequest is a request whose reply has a deadline.
+// pendingRequest is a request that has been sent, and whose reply is due after a timeout.
 type pendingRequest struct {
 	*resptest.Client
-	within time.Duration
-	start  time.Time
-	desc   string
+	args    []any
+	sent    time.Time
+	timeout time.Duration // WAIT or --hold
 }
 
-// expectFailure checks that the reply is null, CLUSTERDOWN or UNCERTAIN, and at most a second late.
-func (r pendingRequest) expectFailure() {
+// sendPending sends a request on a new connection.
+func sendPending(n *testserver.Node, timeout time.Duration, args ...any) pendingRequest {
+	r := pendingRequest{Client: n.Dial(), args: args, sent: time.Now(), timeout: timeout}
+	r.MustSend(args...)
+	return r
+}
+
+// wantReply checks that the reply is one of the allowed error codes or values, and at most a second late.
+func (r pendingRequest) wantReply(allowed ...any) {
 	r.Helper()
-	got, err := r.Receive(resptest.Timeout)
-	took := time.Since(r.start)
-	if err != nil {
-		r.Errorf("%s: got %v after %v, want a reply", r.desc, err, took)
-		return
+	got := r.MustReceive()
+	took := time.Since(r.sent)
+	if rejection, ok := got.(resptest.Error); ok {
+		got = rejection.Code()
 	}
-	replyErr, isError := got.(resptest.Error)
-	if got != nil && (!isError || replyErr.Code() != "CLUSTERDOWN" && replyErr.Code() != "UNCERTAIN") {
-		r.Errorf("%s: got %v, want CLUSTERDOWN, UNCERTAIN or null", r.desc, got)
+
+	if !slices.Contains(allowed, got) {
+		r.Errorf("%v: got %v, want one of %v", r.args, got, allowed)
 	}
-	if upper := r.within + time.Second + slack; took > upper {
-		r.Errorf("%s: reply took %v, want at most %v", r.desc, took, upper)
+	if latest := r.timeout + time.Second + slack; took < r.timeout || took > latest {
+		r.Errorf("%v: the reply took %v, want %v to %v", r.args, took, r.timeout, latest)
 	}
 }

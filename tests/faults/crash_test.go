@@ -203,3 +203,23 @@ func (w *worker) do(args ...any) (reply any, broken bool, err error) {
 	}
 	return reply, false, nil
 }
+
+func TestLeaseContinuesAfterACrash(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t)
+	a := n.Dial()
+	a.Want("OK", "SEM.CREATE", "pool", 1)
+	began := time.Now()
+	old := a.Acquire("pool", "HOLDER", "a", "LEASE", 1500)
+	n.Kill()
+
+	n.Start()
+	b := n.Dial()
+	g := b.Acquire("pool", "HOLDER", "b", "WAIT", 60000)
+	if took := time.Since(began); took < 1500*time.Millisecond {
+		t.Errorf("a lease of 1.5s expired after %v", took)
+	}
+	if g.Token <= old.Token {
+		t.Errorf("token: got %d, want more than %d", g.Token, old.Token)
+	}
+}

@@ -1,17 +1,16 @@
-package e2e
+package faults
 
 import (
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/resptest"
-	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
-func TestClusterGroupsRatesAndPausesSurviveFailures(t *testing.T) {
+func TestGroupsRatesAndPausesSurviveFailures(t *testing.T) {
 	t.Parallel()
 	const hour = 3600_000
-	cluster := testserver.StartCluster(t, 3)
+	cluster := startCluster(t, 3)
 	c := cluster.Nodes[0].Dial()
 	c.Want("OK", "SEM.CREATE", "grouped", 5, "GROUPLIMIT", 1)
 	c.Want("OK", "SEM.GROUP", "grouped", "acme", "LIMIT", 2, "WEIGHT", 3)
@@ -43,10 +42,10 @@ func TestClusterGroupsRatesAndPausesSurviveFailures(t *testing.T) {
 	check()
 }
 
-func TestClusterNewLeaderEndsPausesAndRatePeriods(t *testing.T) {
+func TestNewLeaderEndsPausesAndRatePeriods(t *testing.T) {
 	t.Parallel()
 	const delay = 4 * time.Second
-	cluster := testserver.StartCluster(t, 3)
+	cluster := startCluster(t, 3)
 	leader, follower := cluster.Leader(), cluster.Followers()[0]
 	c, began := follower.Dial(), time.Now()
 	c.Want("OK", "SEM.CREATE", "rated", 5, "RATE", 1, delay.Milliseconds())
