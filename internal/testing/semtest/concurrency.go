@@ -3,7 +3,10 @@ package semtest
 import (
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"runtime"
+	"runtime/pprof"
+	"strings"
 	"sync"
 	"time"
 
@@ -176,7 +179,7 @@ func longQueueIsServedInOrder(s *sem) {
 func tenThousandWaitsLeaveNothingBehind(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a", Lease: semaphore.Persist})
-	before := runtime.NumGoroutine()
+	before := s.countGoroutines()
 
 	n := Limits().MaxWaiters
 	queue := make([]*waiter, n)
@@ -205,13 +208,42 @@ func tenThousandWaitsLeaveNothingBehind(s *sem) {
 	}
 	s.wantUsage(1, 0, 0)
 	testutil.Await(s, func() error {
-		if now := runtime.NumGoroutine(); now > before+10 {
+		if now := s.countGoroutines(); now > before+10 {
 			return fmt.Errorf("goroutines: got %d, want about %d", now, before)
 		}
 		return nil
 	})
 	equal(s, "release", s.release("a"), 1)
 	s.wantUsage(0, 1, 0)
+}
+
+// countGoroutines counts the goroutines of this backend and its cases. Other tests may run in the same process,
+// so it counts only those with the label that RunWithin has set.
+func (s *sem) countGoroutines() int {
+	var profile strings.Builder
+	if err := pprof.Lookup("goroutine").WriteTo(&profile, 1); err != nil {
+		s.Fatal(err)
+	}
+
+	// After the header, each paragraph is a number of goroutines, followed by their labels and their stack.
+	_, paragraphs, _ := strings.Cut(profile.String(), "\n")
+	label := fmt.Sprintf("%q:%q", "contract", path.Dir(s.Name()))
+	total := 0
+	for paragraph := range strings.SplitSeq(paragraphs, "\n\n") {
+		if !strings.Contains(paragraph, label) {
+			continue
+		}
+		var count int
+		if _, err := fmt.Sscan(paragraph, &count); err != nil {
+			s.Fatalf("parse the goroutine profile: %v", err)
+		}
+		total += count
+	}
+
+	if total == 0 {
+		s.Fatalf("no goroutine has the label %s, not even this one", label)
+	}
+	return total
 }
 
 // serialCases count goroutines, so they cannot run in parallel.

@@ -1,6 +1,7 @@
 package semtest
 
 import (
+	"runtime/pprof"
 	"slices"
 	"testing"
 
@@ -22,6 +23,9 @@ func Run(t *testing.T, open func(t *testing.T) semaphore.Backend) {
 
 // RunWithin is like Run for a backend with lower bounds than the protocol's.
 func RunWithin(t *testing.T, bounds Bounds, open func(t *testing.T) semaphore.Backend) {
+	// Goroutines inherit labels, so this one marks those of the backend and of the cases. See countGoroutines.
+	pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("contract", t.Name())))
+
 	backend := open(t)
 	newSem := func(t *testing.T) *sem {
 		return &sem{T: t, backend: backend, bounds: bounds, key: t.Name()} // a name that no other case uses
