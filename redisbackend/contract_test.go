@@ -15,6 +15,7 @@ func openForContract(t *testing.T, url string) *Engine {
 }
 
 func TestContract(t *testing.T) {
+	t.Parallel()
 	for name, backend := range map[string]func(*testing.T) semaphore.Backend{
 		"standalone": func(t *testing.T) semaphore.Backend { return openForContract(t, redisd.Run(t).URL()) },
 		"sentinel": func(t *testing.T) semaphore.Backend {
@@ -29,6 +30,7 @@ func TestContract(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			semtest.RunWithin(t, semtest.Bounds{Capacity: script.MaxCapacity, Permits: script.MaxPermits}, backend)
 		})
 	}

@@ -47,6 +47,7 @@ func TestSentinelFailover(t *testing.T) {
 	t.Parallel()
 	for name, crash := range crashes {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := redisd.RunSentinels(t)
 			var in inbox
 			c := open(t, sentinelURL(s.Addrs()...), shortTimeout, in.subscribe)
@@ -66,6 +67,7 @@ func TestFailedSentinelIsReplaced(t *testing.T) {
 	t.Parallel()
 	for name, crash := range crashes {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s, next := redisd.RunSentinels(t), redisd.Run(t)
 			c := open(t, sentinelURL(s.Watchers[0].Addr), shortTimeout)
 			crash(s.Watchers[0])
@@ -144,6 +146,7 @@ func TestClusterFailover(t *testing.T) {
 	t.Parallel()
 	for name, crash := range crashes {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			cluster := redisd.RunCluster(t)
 			old := owner(t, cluster, "a")
 			var in inbox
