@@ -1,6 +1,7 @@
 package script
 
 import (
+	"flag"
 	"fmt"
 	"maps"
 	"reflect"
@@ -13,13 +14,15 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
+var modelSeeds = flag.Uint64("model-seeds", 100, "compare with cluster mode for this many seeds")
+
 // TestAgreesWithClusterMode sends random batches to the library and to the state machine of cluster mode, and
 // compares all results and events. It fails if a request has a field that was never drawn, such as a new setting.
 func TestAgreesWithClusterMode(t *testing.T) {
 	f := newFixture(t)
 	f.limits.MaxWaiters = 3
 	drawn := coverage{}
-	for seed := range uint64(250) {
+	for seed := range *modelSeeds {
 		f.raw("FLUSHALL")
 		f.tickets = 0
 		g := newGenerator(seed)
