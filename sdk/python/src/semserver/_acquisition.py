@@ -4,11 +4,11 @@ import asyncio
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from ._arguments import Plan
 from ._engine import Engine
 from ._errors import NoPermitError, SemserverError, ServerError, UnavailableError, may_fail_open
 from ._failover import jitter
 from ._lease import Lease, minus_margin, now
-from ._options import Plan
 from ._waits import RETRY_DELAY, Request
 
 

@@ -4,11 +4,11 @@ import asyncio
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypedDict
 
+from ._arguments import integer, milliseconds, text, without_none
 from ._engine import Engine
 from ._errors import ServerError
 from ._failover import RETRY_DELAY, jitter
 from ._lease import now
-from ._options import integer, milliseconds, text, without_none
 from ._resp import Command
 
 PAGE_SIZE = 1000  # the most that the server lists at once

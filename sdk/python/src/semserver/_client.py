@@ -8,10 +8,11 @@ from typing import Any, Self, TypeVar, Unpack
 from . import _admin, _context
 from ._address import Address, StrPath, find_login, parse_addresses
 from ._admin import CreateOptions, GroupSettings, HolderInfo, SemaphoreInfo, Settings, Usage, WaiterInfo
+from ._arguments import seconds
 from ._context import PermitContext
 from ._engine import Engine
 from ._loop import PerProcess
-from ._options import AcquireOptions, make_plan, seconds
+from ._options import AcquireOptions, make_plan
 from ._permit import Permit
 from ._server import Server
 from ._tls import Certificates

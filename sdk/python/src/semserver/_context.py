@@ -10,10 +10,10 @@ from contextlib import aclosing
 from types import TracebackType
 from typing import Any, TypeVar, cast
 
+from ._arguments import Plan
 from ._collector import watch_if_in_generator
 from ._engine import Engine
 from ._holder import Holder
-from ._options import Plan
 from ._permit import CancelOnLoss, Permit
 
 F = TypeVar("F", bound=Callable[..., Any])

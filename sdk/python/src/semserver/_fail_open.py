@@ -7,10 +7,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from ._arguments import Plan
 from ._errors import may_fail_open
 from ._failover import Failover
 from ._lease import now
-from ._options import Plan
 from ._promise import wake
 
 

@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 from ._acquisition import Acquisition, Grant, Placeholder
 from ._alarms import MAX_SLEEP
+from ._arguments import Plan
 from ._engine import Engine
 from ._errors import PermitLostError, SemserverError, may_fail_open
 from ._lease import MAX_HOLD, Lease, now
 from ._loop import CLEANUP_TIMEOUT
-from ._options import Plan
 from ._promise import Promise
 from ._resp import Command
 from ._threads import logger, warn

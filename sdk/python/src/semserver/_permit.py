@@ -6,9 +6,9 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Self
 
+from ._arguments import MAX_COST, integer
 from ._errors import PermitLostError
 from ._holder import Holder
-from ._options import MAX_COST, integer
 from ._promise import call_in_loop
 from ._threads import callback_runner, logger
 

@@ -9,11 +9,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from ._arguments import MAX_SECONDS
 from ._connection import Connection
 from ._errors import SemserverError, UnavailableError
 from ._failover import Failover
 from ._lease import now
-from ._options import MAX_SECONDS
 from ._resp import Command, ErrorReply
 
 WINDOW = 128  # unanswered acquires, so that a flood of them cannot delay a renewal
