@@ -1,8 +1,11 @@
 """The application of test_fastapi.py."""
 
+import asyncio
 import gc
 import itertools
 import time
+from collections.abc import AsyncGenerator, Generator
+from contextlib import aclosing, closing
 from typing import Annotated
 
 from fastapi import Depends, FastAPI
@@ -30,9 +33,32 @@ def permit_in_generator(name: str):
     return StreamingResponse(body())
 
 
-@app.get("/decorated-generator")
-def decorated_generator(name: str):
-    return StreamingResponse(semserver.permit(name, wait=30)(chunks)())
+async def async_chunks():
+    for number in itertools.count():
+        yield f"{number}\n"
+        await asyncio.sleep(0.01)
+
+
+def open_generator(name: str):
+    limited = semserver.permit(name, wait=30)(chunks)
+    with closing(limited()) as generator:
+        yield generator
+
+
+async def open_async_generator(name: str):
+    limited = semserver.permit(name, wait=30)(async_chunks)
+    async with aclosing(limited()) as generator:
+        yield generator
+
+
+@app.get("/closed-generator")
+def closed_generator(generator: Annotated[Generator, Depends(open_generator)]):
+    return StreamingResponse(generator)
+
+
+@app.get("/closed-async-generator")
+def closed_async_generator(generator: Annotated[AsyncGenerator, Depends(open_async_generator)]):
+    return StreamingResponse(generator)
 
 
 async def hold_permit(name: str):

@@ -37,14 +37,9 @@ def test_abandoned_generators_can_be_collected_on_our_thread(get, sem):
         eventually(collected)
 
 
-@pytest.mark.parametrize("path", ["/generator", "/decorated-generator"])
-def test_abandoned_generator_releases_its_permit_in_an_idle_process(get, sem, path):
+@pytest.mark.parametrize("path", ["/dependency", "/closed-generator", "/closed-async-generator"])
+def test_dependency_releases_without_the_garbage_collector(get, sem, path):
     hang_up(get, f"{path}?name={quote(sem.name)}")
-    sem.expect(holders=0, waiters=0)
-
-
-def test_dependency_releases_without_the_garbage_collector(get, sem):
-    hang_up(get, f"/dependency?name={sem.name}")
     sem.expect(holders=0, waiters=0)
 
 

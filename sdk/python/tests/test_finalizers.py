@@ -4,14 +4,10 @@ import asyncio
 import gc
 import logging
 import queue
-import time
-from contextlib import contextmanager
 
 import pytest
 from conftest import eventually
 
-from semserver import _collector
-from semserver._collector import Collector
 from semserver._loop import background
 
 
@@ -48,50 +44,6 @@ def test_generator_is_closed_on_our_thread(client, sem, collect_on_our_thread):
     del generator
     collect_on_our_thread()
     sem.expect(holders=0, waiters=0)
-
-
-def test_only_generators_cause_collections(client, sem, monkeypatch):
-    watched = []
-    monkeypatch.setattr(Collector, "watch", lambda _, holder: watched.append(holder.id))
-
-    @contextmanager
-    def limited():
-        with client.permit(sem.name) as permit:
-            yield permit
-
-    def stream():
-        with limited() as permit:
-            yield permit.holder
-
-    async def async_stream():
-        async with client.permit(sem.name) as permit:
-            yield permit.holder
-
-    async def consume():
-        async with client.permit(sem.name):
-            pass
-        return [holder async for holder in async_stream()]
-
-    with limited():
-        pass
-    in_generators = [*stream(), *asyncio.run(consume())]
-    assert watched == in_generators
-
-
-def test_slow_collection_is_followed_by_a_long_pause(client, sem, monkeypatch):
-    collections = []
-
-    def collect_for_a_second(cost):
-        collections.append(cost)
-        cost.set(1)
-
-    monkeypatch.setattr(_collector, "_collect", collect_for_a_second)
-    monkeypatch.setattr(_collector, "CHECK_INTERVAL", 0.001)
-    with client.permit(sem.name) as permit:
-        background.get().call(lambda: Collector().watch(permit._holder))
-        eventually(lambda: collections)
-        time.sleep(0.2)
-    assert len(collections) == 1
 
 
 def test_finalizer_on_our_thread_can_release_and_close(client, sem, collect_on_our_thread):

@@ -11,7 +11,6 @@ from types import TracebackType
 from typing import Any, TypeVar, cast
 
 from ._arguments import Plan
-from ._collector import watch_if_in_generator
 from ._engine import Engine
 from ._holder import Holder
 from ._permit import CancelOnLoss, Permit
@@ -27,7 +26,6 @@ def acquire(engine: Engine, plan: Plan) -> Permit:
 
     holder = Holder(engine, plan)
     holder.acquire(_outer_holder(plan))
-    watch_if_in_generator(holder)
     return Permit(holder)
 
 
@@ -35,7 +33,6 @@ async def aacquire(engine: Engine, plan: Plan) -> Permit:
     """Like `acquire`."""
     holder = Holder(engine, plan)
     await holder.aacquire(_outer_holder(plan))
-    watch_if_in_generator(holder)
     return Permit(holder)
 
 
@@ -51,7 +48,8 @@ def _outer_holder(plan: Plan) -> Holder | None:
 class PermitContext:
     """Holds a permit during one `with` or `async with` block, or during each call of a function that it decorates.
 
-    A decorated generator holds its permit from the first item until it ends or is closed.
+    A decorated generator holds its permit from the first item until it ends or is closed. A consumer that may stop
+    early must close it, or the permit stays held until the generator is garbage-collected.
     """
 
     def __init__(self, get_engine: Callable[[], Engine], plan: Plan) -> None:
