@@ -84,7 +84,7 @@ test-e2e: redis terminal prometheus ## Run the Go tests in tests/, which start r
 test-all: redis terminal prometheus ## Run all tests with the race detector, then test the client libraries
 	GORACE='suppressions=$(CURDIR)/tools/race-suppressions.txt' $(GO) test -race -p 3 -timeout 20m ./...
 	$(GO) -C examples/fencing test ./...
-	$(MAKE) clients-setup clients
+	$(MAKE) clients
 
 ##@ Test one part
 
@@ -146,10 +146,6 @@ test-java: build ## Lint and test the Java library
 	@tools/install-pinned java21
 	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java -Djava21=java21 spotless:check test
 
-.PHONY: clients-setup
-clients-setup: # Install and build the dependencies of the client tests
-	$(GO) run ./tests/clients/redis -setup $(ARGS)
-
 ##@ Test under faults and load
 
 .PHONY: fencing
@@ -200,6 +196,7 @@ bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine
 
 .PHONY: nightly
 nightly: ## Run the long fault, fuzz and release suites (about an hour)
+	$(MAKE) test-clients ARGS=-all
 	$(MAKE) chaos NODES=3
 	$(MAKE) chaos NODES=5
 	$(MAKE) faults

@@ -30,7 +30,8 @@ updates:
       - /internal/httpapi/console
       - /sdk/typescript
       - /tests/e2e/console
-      - /tests/clients/redis/js
+      - /tests/clients/redis/js/ioredis
+      - /tests/clients/redis/js/noderedis
     schedule: {interval: monthly}
     cooldown: {default-days: 7}
     groups:
@@ -59,7 +60,7 @@ updates:
       - /sdk/java
       - /bench/java
       - /tests/docs/testdata/java
-      - /tests/clients/redis/jvm
+      - /tests/clients/redis/java
     schedule: {interval: monthly}
     cooldown: {default-days: 7}
     groups:
@@ -67,7 +68,7 @@ updates:
 
   - package-ecosystem: cargo
     directories:
-      - /tests/clients/redis/redisrs
+      - /tests/clients/redis/rust
     schedule: {interval: monthly}
     cooldown: {default-days: 7}
     groups:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -69,20 +71,34 @@ func deploy(t testing.TB, mode string, secure tlsServer) *deployment {
 }
 
 // environment returns the variables that describe the servers to a scenario.
-func (p *deployment) environment(client string) ([]string, error) {
-	send, err := filepath.Abs(filepath.Join(folder, "send"))
-	if err != nil {
-		return nil, fmt.Errorf("look for send: %w", err)
-	}
+func (p *deployment) environment(c redisClient) []string {
 	return append(os.Environ(),
 		"SEMSERVER_ADDR="+p.main.Addr,
 		"SEMSERVER_MODE="+p.mode,
-		"SEMSERVER_KEY="+filepath.Base(client)+":",
+		"SEMSERVER_KEY="+filepath.Base(c.dir)+":",
 		"SEMSERVER_AUTH_ADDR="+p.guarded.Addr,
 		"SEMSERVER_USER="+user,
 		"SEMSERVER_PASSWORD="+password,
 		"SEMSERVER_TLS_ADDR="+p.secure.addr,
 		"SEMSERVER_TLS_CA="+p.secure.ca,
-		"SEMSERVER_SEND="+send,
-	), nil
+	)
+}
+
+// checkLeaks returns an error if any semaphore still has holders or waiters.
+func (p *deployment) checkLeaks(ctx context.Context) error {
+	c, err := client.New(client.Config{Addrs: []string{p.main.Addr}})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	for info, err := range c.Semaphores(ctx, "*") {
+		if err != nil {
+			return fmt.Errorf("check for leaks: %w", err)
+		}
+		if info.InUse != 0 || info.Waiters != 0 {
+			return fmt.Errorf("%s leaked %d permits and %d waiters", info.Name, info.InUse, info.Waiters)
+		}
+	}
+	return nil
 }

@@ -1,11 +1,15 @@
-// Command redis tests third-party Redis clients against real servers. "make test-clients" runs the same
-// scenario with each client on one node, on three nodes and in Redis mode, and prints a table.
+// Command redis tests third-party Redis clients against real servers. It installs each client in .cache/clients, runs
+// the same scenario with it on one node, on three nodes and in Redis mode, and prints a table.
 //
-// Each client has a directory with these files:
+//	make test-clients                                the clients that every pull request tests
+//	make test-clients ARGS=-all                      also the nightly ones, which need Rust, PHP and a C compiler
+//	make test-clients ARGS='-only jedis -modes one'  one client or language, in one mode
 //
-//   - setup installs and builds the client in .cache/clients. It is idempotent.
-//   - scenario runs the steps against the servers named in its environment (see deployment.go). For
+// The clients are grouped by language. To add one, give it an entry in clients.go and a folder with:
+//
+//   - A program that runs the steps against the servers named in its environment (see deployment.go). For
 //     each step it prints the name, "ok", "failed" or "n/a", and a note, separated by tabs. To restart
 //     the server, it prints "restart" and waits for "restarted" on standard input.
-//   - notes.md goes into docs/reference/clients.md, along with the code between "doc: begin NAME" and "doc: end".
+//   - notes.md, which goes into docs/reference/clients.md along with the code between "doc: begin NAME" and
+//     "doc: end". TestReference generates that page.
 package main

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -15,9 +15,6 @@ import (
 
 	"github.com/semserver/semserver/internal/testing/testserver"
 )
-
-// folder is this directory, relative to the repository root.
-const folder = "tests/clients/redis"
 
 var errFailed = errors.New("some steps failed")
 
@@ -33,35 +30,43 @@ func main() {
 
 // matrix is one run.
 type matrix struct {
-	only     string   // substring that selects clients
+	clients  []redisClient
 	modes    []string // of the server
 	parallel int      // number of concurrent scenarios
 	secure   tlsServer
 }
 
 func run(ctx context.Context, args []string) error {
-	m := &matrix{}
 	flags := flag.NewFlagSet("redis", flag.ContinueOnError)
-	flags.StringVar(&m.only, "only", "", "run clients whose `name` contains this")
-	wanted := flags.String("modes", strings.Join(modes(), ","), "run these `modes` of the server")
-	ready := flags.Bool("setup", false, "only install and build the clients")
-	flags.IntVar(&m.parallel, "parallel", 6, "number of scenarios to run at a time")
+	all := flags.Bool("all", false, "also run the clients that are tested nightly")
+	only := flags.String("only", "", "run the clients, nightly or not, whose language or name contains `text`")
+	modeList := flags.String("modes", strings.Join(modes(), ","), "run these `modes` of the server")
+	parallel := flags.Int("parallel", 6, "number of scenarios to run at a time")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	m.modes = strings.Split(*wanted, ",")
-	names, err := clients(m.only)
-	if err != nil {
-		return err
+	if _, err := os.Stat(folder); err != nil {
+		return fmt.Errorf("run this command in the root of the repository: %w", err)
 	}
-	if err := setUp(ctx, folder, names); err != nil || *ready {
-		return err
+
+	m := &matrix{
+		clients:  selectClients(*only, *all),
+		modes:    strings.Split(*modeList, ","),
+		parallel: *parallel,
+	}
+	if len(m.clients) == 0 {
+		return fmt.Errorf("no client matches %q; see %s/clients.go", *only, folder)
+	}
+	for _, c := range m.clients {
+		if err := c.setUp(ctx); err != nil {
+			return err
+		}
 	}
 
 	var results []result
-	err = testserver.Run("", func(t testing.TB) error {
+	err := testserver.Run("", func(t testing.TB) error {
 		m.secure = startTLSServer(t)
-		results = m.runAll(ctx, names)
+		results = m.runAll(ctx)
 		return nil
 	})
 	passed := printTable(os.Stdout, results)
@@ -71,43 +76,28 @@ func run(ctx context.Context, args []string) error {
 	return err
 }
 
-// clients returns the client directories whose name contains the filter.
-func clients(only string) ([]string, error) {
-	var names []string
-	for _, depth := range []string{"*", "*/*"} {
-		scenarios, err := filepath.Glob(filepath.Join(folder, depth, "scenario"))
-		if err != nil {
-			return nil, fmt.Errorf("look for clients: %w", err)
-		}
-		for _, scenario := range scenarios {
-			name, err := filepath.Rel(folder, filepath.Dir(scenario))
-			if err != nil {
-				return nil, fmt.Errorf("look for clients: %w", err)
-			}
-			if isFile(scenario) && strings.Contains(name, only) {
-				names = append(names, name)
-			}
-		}
+// selectClients applies the flags -only and -all.
+func selectClients(only string, all bool) []redisClient {
+	if only != "" {
+		return slices.DeleteFunc(clients(), func(c redisClient) bool {
+			return !strings.Contains(strings.ToLower(c.title()), strings.ToLower(only))
+		})
 	}
-	if len(names) == 0 {
-		return nil, fmt.Errorf("no client %q in %s: run it in the root of the repository", only, folder)
+	if all {
+		return clients()
 	}
-	return names, nil
-}
-
-func isFile(path string) bool {
-	at, err := os.Stat(path)
-	return err == nil && at.Mode().IsRegular()
+	return slices.DeleteFunc(clients(), func(c redisClient) bool { return c.nightly })
 }
 
 // runAll runs the scenario of each client in each mode.
-func (m *matrix) runAll(ctx context.Context, names []string) []result {
-	results := make([]result, 0, len(names)*len(m.modes))
-	for _, name := range names {
+func (m *matrix) runAll(ctx context.Context) []result {
+	var results []result
+	for _, c := range m.clients {
 		for _, mode := range m.modes {
-			results = append(results, result{client: name, mode: mode})
+			results = append(results, result{client: c, mode: mode})
 		}
 	}
+
 	slots := make(chan struct{}, m.parallel)
 	var all sync.WaitGroup
 	for i := range results {
@@ -130,6 +120,6 @@ func (m *matrix) runOne(ctx context.Context, r *result) {
 		if err != nil {
 			return err
 		}
-		return checkLeaks(ctx, p.main.Addr)
+		return p.checkLeaks(ctx)
 	})
 }

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
 )
@@ -22,9 +20,10 @@ type outcome struct {
 
 // result is the result of one scenario.
 type result struct {
-	client, mode string
-	seen         []outcome
-	failure      error // a failure outside the steps
+	client  redisClient
+	mode    string
+	seen    []outcome
+	failure error // a failure outside the steps
 }
 
 // parse reads the line of a step.
@@ -41,18 +40,15 @@ func parse(line string) (outcome, error) {
 }
 
 // scenario runs a client's program, and restarts the server on request.
-func (p *deployment) scenario(ctx context.Context, client string) ([]outcome, error) {
+func (p *deployment) scenario(ctx context.Context, c redisClient) ([]outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, scenarioTimeout)
 	defer cancel()
-	program := exec.CommandContext(ctx, filepath.Join(folder, client, "scenario"))
+
+	program := command(ctx, c.scenario)
+	program.Env = p.environment(c)
 	program.WaitDelay = time.Second // its children may hold its pipes open
 	var stderr strings.Builder
 	program.Stderr = &stderr
-	env, err := p.environment(client)
-	if err != nil {
-		return nil, err
-	}
-	program.Env = env
 
 	in, err := program.StdinPipe()
 	if err != nil {

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"path"
 	"strings"
 	"text/tabwriter"
 	"unicode"
@@ -22,7 +21,7 @@ func printTable(w io.Writer, results []result) bool {
 	good := true
 	var below remarks
 	for _, r := range results {
-		name := path.Base(r.client)
+		name := r.client.name
 		words := map[string]string{}
 		for _, o := range r.seen {
 			words[o.step] = o.word

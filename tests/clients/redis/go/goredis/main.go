@@ -1,3 +1,4 @@
+// Command goredis runs the scenario with go-redis.
 package main
 
 import (

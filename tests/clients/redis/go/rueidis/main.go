@@ -1,3 +1,4 @@
+// Command rueidis runs the scenario with rueidis.
 package main
 
 import (

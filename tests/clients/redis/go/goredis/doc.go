@@ -1,2 +1,0 @@
-// Command goredis runs the scenario with go-redis.
-package main

@@ -1,2 +1,0 @@
-// Command rueidis runs the scenario with rueidis.
-package main

@@ -1,0 +1,180 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+var update = flag.Bool("update", false, "rewrite docs/reference/clients.md")
+
+func TestReference(t *testing.T) {
+	const page = "../../../docs/reference/clients.md"
+	want, err := document()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if *update {
+		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	got, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(got) != want {
+		t.Error("docs/reference/clients.md is out of date; run: go test ./tests/clients/redis -run TestReference -update")
+	}
+}
+
+// languages maps file extensions to Markdown language tags.
+func languages() map[string]string {
+	return map[string]string{
+		".go": "go", ".py": "python", ".js": "js", ".java": "java", ".rs": "rust", ".c": "c", ".php": "php", ".sh": "sh",
+	}
+}
+
+// snippets lists the snippet names and their captions in page order.
+func snippets() []struct{ name, what string } {
+	return []struct{ name, what string }{
+		{"acquire", "Acquire without waiting:"},
+		{"wait", "Wait for a permit:"},
+		{"renew", "Renew while the job runs:"},
+		{"release", "Release:"},
+	}
+}
+
+const (
+	opening = "doc: begin "
+	closing = "doc: end"
+)
+
+// extractSnippets returns the snippets in a source file by name.
+func extractSnippets(source string) (map[string]string, error) {
+	found := map[string]string{}
+	var name string // of the open snippet, if any
+	var lines []string
+	for line := range strings.Lines(source) {
+		_, begins, ok := strings.Cut(line, opening)
+		switch {
+		case ok && name != "":
+			return nil, fmt.Errorf("%q begins within %q", strings.TrimSpace(begins), name)
+		case ok:
+			name = strings.TrimSpace(begins)
+			lines = nil
+		case name != "" && strings.Contains(line, closing):
+			found[name] = dedent(lines)
+			name = ""
+		case name != "":
+			lines = append(lines, line)
+		}
+	}
+	if name != "" {
+		return nil, fmt.Errorf("%q does not end", name)
+	}
+	return found, nil
+}
+
+// dedent removes the first line's indentation from all lines.
+func dedent(lines []string) string {
+	if len(lines) == 0 {
+		return ""
+	}
+	first := lines[0][:len(lines[0])-len(strings.TrimLeft(lines[0], " \t"))]
+	var text strings.Builder
+	for _, line := range lines {
+		text.WriteString(strings.TrimPrefix(line, first))
+	}
+	return text.String()
+}
+
+// document renders docs/reference/clients.md.
+func document() (string, error) {
+	intro, err := os.ReadFile("intro.md")
+	if err != nil {
+		return "", fmt.Errorf("read the introduction: %w", err)
+	}
+	text := string(intro) + renderSchedule()
+	for _, c := range clients() {
+		if c.noSection {
+			continue
+		}
+		notes, err := os.ReadFile(filepath.Join(c.dir, "notes.md"))
+		if err != nil {
+			return "", fmt.Errorf("describe %s: %w", c.name, err)
+		}
+		code, err := renderSnippets(c.dir)
+		if err != nil {
+			return "", fmt.Errorf("describe %s: %w", c.name, err)
+		}
+		// The first paragraph of the notes goes before the snippets.
+		first, rest, _ := strings.Cut(string(notes), "\n\n")
+		text += fmt.Sprintf("\n## %s\n\n%s\n\n%s\n%s", c.title(), first, code, rest)
+	}
+	return text, nil
+}
+
+// renderSchedule renders the section that says when each client is tested.
+func renderSchedule() string {
+	var always, nightly []string
+	for _, c := range clients() {
+		if c.nightly {
+			nightly = append(nightly, c.name)
+		} else {
+			always = append(always, c.name)
+		}
+	}
+
+	const section = `
+## When is each client tested?
+
+The snippets below are taken from tests that run on one node, on three nodes and in Redis mode.
+
+- **For every pull request:** %s.
+- **Only every night:** %s.
+`
+	return fmt.Sprintf(section, strings.Join(always, ", "), strings.Join(nightly, ", "))
+}
+
+// renderSnippets renders the snippets of one client.
+func renderSnippets(dir string) (string, error) {
+	found := map[string]string{}
+	language := ""
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		kind, ok := languages()[filepath.Ext(path)]
+		if err != nil || !ok {
+			return err
+		}
+		source, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		pieces, err := extractSnippets(string(source))
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		for name, piece := range pieces {
+			found[name] = piece
+			language = kind
+		}
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	var pieces []string
+	for _, s := range snippets() {
+		if found[s.name] == "" {
+			err = errors.Join(err, fmt.Errorf("no snippet %q", s.name))
+		}
+		pieces = append(pieces, fmt.Sprintf("%s\n\n```%s\n%s```\n", s.what, language, found[s.name]))
+	}
+	return strings.Join(pieces, "\n"), err
+}
