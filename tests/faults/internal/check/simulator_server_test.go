@@ -169,6 +169,7 @@ func simulatorConfig(capacity int64) Config {
 	return Config{Capacity: map[string]int64{"k": capacity}, Hold: 50 * time.Millisecond, Grace: 50 * time.Millisecond, Slack: 20 * time.Millisecond}
 }
 
+// Without this test, a checker that rejects everything would detect every bug.
 func TestCorrectSimulationPasses(t *testing.T) {
 	for seed := range uint64(24) {
 		capacity := int64(1 + seed%3)
@@ -193,13 +194,13 @@ func TestInjectedBugsAreDetected(t *testing.T) {
 		"releases twice": "releases", "overtakes": "queue", "grants after null": "",
 	} {
 		t.Run(bug, func(t *testing.T) {
-			grantForReply, nonlinearizable := 0, 0
+			violating, nonlinearizable := 0, 0
 			for seed := range uint64(runs) {
 				capacity := int64(1 + seed%3)
 				l := simulate(seed, capacity, bug, 3*time.Second)
 				found := Invariants(l, simulatorConfig(capacity))
 				if violates(found, invariant) || invariant == "" && len(found) > 0 {
-					grantForReply++
+					violating++
 				}
 				for _, v := range Linearizable(l, simulatorConfig(capacity), 20*time.Second) {
 					if !v.Linearizable && !v.Undecided {
@@ -207,9 +208,9 @@ func TestInjectedBugsAreDetected(t *testing.T) {
 					}
 				}
 			}
-			t.Logf("%d of %d runs violate the invariant, %d are not linearizable", grantForReply, runs, nonlinearizable)
-			if grantForReply < runs/2 && nonlinearizable < runs/2 {
-				t.Errorf("the two checks detected the bug in %d and %d of %d runs, want at least half", grantForReply, nonlinearizable, runs)
+			t.Logf("%d of %d runs violate the invariant, %d are not linearizable", violating, runs, nonlinearizable)
+			if violating < runs/2 && nonlinearizable < runs/2 {
+				t.Errorf("the two checks detected the bug in %d and %d of %d runs, want at least half", violating, nonlinearizable, runs)
 			}
 		})
 	}
