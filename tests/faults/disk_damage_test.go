@@ -2,7 +2,6 @@ package faults
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -13,37 +12,26 @@ import (
 	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
-// logDamages are ways to damage a segment, given the offset of a page in the middle of its entries.
-func logDamages() map[string]func(f *os.File, middle int64) error {
-	fill := func(f *os.File, offset int64, size int, b byte) error {
-		_, err := f.WriteAt(bytes.Repeat([]byte{b}, size), offset)
-		return err
-	}
-	return map[string]func(*os.File, int64) error{
-		"zeroed page":        func(f *os.File, middle int64) error { return fill(f, middle, 4096, 0) },
-		"zeroed first page":  func(f *os.File, _ int64) error { return fill(f, 0, 4096, 0) },
-		"overwritten sector": func(f *os.File, middle int64) error { return fill(f, middle, 512, 0xa5) },
-		"truncated":          (*os.File).Truncate,
-		"missing":            func(f *os.File, _ int64) error { return os.Remove(f.Name()) },
-	}
-}
-
-func damageLog(t *testing.T, dataDir string, damage func(*os.File, int64) error) {
+// zeroLogPage overwrites a page in the middle of the log's entries. Package storage tests the other kinds of damage.
+func zeroLogPage(t *testing.T, dataDir string) {
 	t.Helper()
+	const pageSize = 4096
 	segments, err := filepath.Glob(filepath.Join(dataDir, "wal", "*.wal"))
 	if len(segments) == 0 {
 		t.Fatalf("no log segments: %v", err)
 	}
-	f, err := os.OpenFile(segments[len(segments)-1], os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	segment, err := os.OpenFile(segments[len(segments)-1], os.O_RDWR, 0)
+	must(t, err)
+	defer segment.Close()
+
+	// A segment is allocated ahead, so zeros follow its entries.
 	head := make([]byte, 1<<20)
-	_, err = io.ReadFull(f, head)
-	middle := len(bytes.TrimRight(head, "\x00")) / 2 &^ 4095
-	if err := errors.Join(err, damage(f, int64(middle)), f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	_, err = io.ReadFull(segment, head)
+	must(t, err)
+	usedPages := len(bytes.TrimRight(head, "\x00")) / pageSize
+
+	_, err = segment.WriteAt(make([]byte, pageSize), int64(usedPages/2*pageSize))
+	must(t, err)
 }
 
 func takeAllPermits(c *resptest.Client) {
@@ -54,47 +42,38 @@ func takeAllPermits(c *resptest.Client) {
 }
 
 func TestSingleNodeRefusesDamagedLog(t *testing.T) {
-	for name, damage := range logDamages() {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			n := testserver.Start(t)
-			takeAllPermits(n.Dial())
-			n.Kill()
-			damageLog(t, n.DataDir, damage)
-			for range 2 {
-				n.Launch()
-				n.AwaitFailure("is damaged", "semctl restore")
-			}
-		})
+	t.Parallel()
+	n := testserver.Start(t)
+	takeAllPermits(n.Dial())
+	n.Kill()
+	zeroLogPage(t, n.DataDir)
+
+	for range 2 { // the first attempt must not hide the damage from the second
+		n.Launch()
+		n.AwaitFailure("is damaged", "semctl restore")
 	}
 }
 
 // The damaged member's vote would elect a node that has none of the grants.
 func TestMemberWithDamagedLogDoesNotVote(t *testing.T) {
-	for name, damage := range logDamages() {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			cluster := testserver.StartCluster(t, 3)
-			leader, followers := cluster.Leader(), cluster.Followers()
-			damaged, outdated := followers[0], followers[1]
-			outdated.Kill()
-			takeAllPermits(leader.Dial())
-			damaged.Kill()
-			leader.Kill()
-			damageLog(t, damaged.DataDir, damage)
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 3)
+	leader, followers := cluster.Leader(), cluster.Followers()
+	damaged, outdated := followers[0], followers[1]
+	outdated.Kill()
+	takeAllPermits(leader.Dial())
+	damaged.Kill()
+	leader.Kill()
+	zeroLogPage(t, damaged.DataDir)
 
-			outdated.Launch()
-			for range 2 {
-				damaged.Launch()
-				damaged.AwaitFailure("is damaged", "start on an empty directory to rejoin")
-			}
-
-			leader.Start()
-			damaged.Wipe()
-			damaged.Start()
-			if err := damaged.Dial().CheckUsage("pool", 200, 0, 0); err != nil {
-				t.Error(err)
-			}
-		})
+	outdated.Launch()
+	for range 2 {
+		damaged.Launch()
+		damaged.AwaitFailure("is damaged", "start on an empty directory to rejoin")
 	}
+
+	leader.Start()
+	damaged.Wipe()
+	damaged.Start()
+	must(t, damaged.Dial().CheckUsage("pool", 200, 0, 0))
 }
