@@ -17,7 +17,14 @@ const (
 	soakRound, soakMaxFault = 30 * time.Second, 9 * time.Second
 )
 
+// A round runs one cluster under a random schedule of faults, and checks the history that its clients have recorded. The
+// seed determines the schedule and the clients' choices, but not the timing of processes. So it may take several runs to
+// reproduce a failure. Pass -artifacts to keep the history of a failed round.
+//
+// To add a fault, define it in chaos_faults_test.go and list it in this file.
+
 func TestRandomFaultsSingleNode(t *testing.T) {
+	t.Parallel()
 	for name, faults := range map[string][]fault{
 		"crashes and pauses":         {killLeader, pauseLeader},
 		"restarts and disk failures": {restartGracefully, breakDisk, hangLeaderDisk},
@@ -62,6 +69,7 @@ func TestSoak(t *testing.T) {
 }
 
 func TestRandomFaultsCluster(t *testing.T) {
+	t.Parallel()
 	for _, r := range []struct {
 		name   string
 		nodes  int
@@ -80,4 +88,18 @@ func TestRandomFaultsCluster(t *testing.T) {
 			runRound(t, round{nodes: r.nodes, seed: testutil.EnvUint(t, envSeed, defaultSeed), duration: shortRound, maxFault: shortMaxFault, faults: r.faults})
 		})
 	}
+}
+
+// envDuration returns the duration in an environment variable, or fallback if it is unset.
+func envDuration(t *testing.T, variable string, fallback time.Duration) time.Duration {
+	t.Helper()
+	text := os.Getenv(variable)
+	if text == "" {
+		return fallback
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		t.Fatalf("%s: %v", variable, err)
+	}
+	return d
 }

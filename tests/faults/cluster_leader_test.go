@@ -142,6 +142,7 @@ func TestLeaderGrantsAfterAnInterruptedTransfer(t *testing.T) {
 }
 
 func TestMinorityLeaderDoesNotGrant(t *testing.T) {
+	t.Parallel()
 	for name, rule := range map[string]netfault.Rule{"silence": {Hold: true}, "resets": {Cut: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -60,6 +60,7 @@ func TestQueueSurvivesLeaderCrash(t *testing.T) {
 
 // The waiter retries on another node with the same holder ID.
 func TestWaiterKeepsPositionAfterNodeCrash(t *testing.T) {
+	t.Parallel()
 	for name, pick := range map[string]func(cluster *testserver.Cluster, leader *testserver.Node) *testserver.Node{
 		"the leader": func(_ *testserver.Cluster, leader *testserver.Node) *testserver.Node { return leader },
 		"a follower": func(cluster *testserver.Cluster, leader *testserver.Node) *testserver.Node {
@@ -96,6 +97,7 @@ func TestWaiterKeepsPositionAfterNodeCrash(t *testing.T) {
 }
 
 func TestDisconnectFromFollowerRemovesWaiter(t *testing.T) {
+	t.Parallel()
 	for name, hangUp := range map[string]func(c *resptest.Client) error{
 		"close": func(c *resptest.Client) error { return c.Close() },
 		"reset": func(c *resptest.Client) error { return c.Reset() },

@@ -85,7 +85,7 @@ func TestRequestsFailPromptlyWithoutQuorum(t *testing.T) {
 				request.wantReply("CLUSTERDOWN")
 			}
 			c.Want("PONG", "PING")
-			awaitHealth(t, survivor, "CLUSTERDOWN")
+			awaitNotReady(c, "")
 
 			others[0].Resume()
 			others[0].Start()

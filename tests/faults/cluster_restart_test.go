@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testing/netfault"
 	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -182,4 +184,27 @@ func TestFiveNodesTolerateTwoFailures(t *testing.T) {
 	c.Want(1, "SEM.CHECK", "lock", "a", a.Token)
 	cluster.Start()
 	first.Dial().Want(1, "SEM.CHECK", "lock", "b", b.Token)
+}
+
+// A partitioned leader appends entries that never commit, and truncates them when it rejoins. The truncation
+// must not prevent a restart.
+func TestRestartAfterLogTruncation(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, 3)
+	old := cluster.Leader()
+	term := old.MustRaft().Term
+	c, oldClient := cluster.Without(old)[0].Dial(), old.Dial()
+	c.Want("OK", "SEM.CREATE", "lock", 2)
+
+	cluster.Partition(netfault.Rule{Hold: true}, old)
+	oldClient.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "uncommitted")
+	cluster.LeaderAfter(term)
+	g := c.Acquire("lock", "HOLDER", "a", "LEASE", 60_000)
+	cluster.Network.Heal()
+	old.AwaitRaft("a follower", func(s testserver.RaftStatus) bool { return s.Role == "follower" })
+	old.AwaitCatchUp(cluster.Without(old)[0])
+
+	old.Kill()
+	old.Start()
+	old.Dial().Want(1, "SEM.CHECK", "lock", "a", g.Token)
 }

@@ -29,6 +29,7 @@ func pools() map[string]int64 { return map[string]int64{"wide": 100_000, "narrow
 
 // The node is killed at random moments under load. A request without a reply may have either outcome.
 func TestCrashLosesNothingAcknowledged(t *testing.T) {
+	t.Parallel()
 	seed := testutil.EnvUint(t, crashSeedVariable, rand.Uint64())
 	rounds := testutil.EnvUint(t, crashRoundsVariable, crashRounds)
 	t.Logf("seed %d (%s=%d repeats it)", seed, crashSeedVariable, seed)

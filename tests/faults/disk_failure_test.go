@@ -1,12 +1,15 @@
 package faults
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // The failed flush ends the leadership, and the next election cannot write its term.
@@ -63,4 +66,23 @@ func TestFailedSnapshotLeavesNoFiles(t *testing.T) {
 	if err != nil || len(left) > 0 {
 		t.Errorf("got %v, %v, want an empty directory", left, err)
 	}
+}
+
+func TestFollowerCatchesUpAfterDiskFailure(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, 3)
+	lead := cluster.Leader()
+	broken, other := cluster.Without(lead)[0], cluster.Without(lead)[1]
+	c := other.Dial()
+	c.Want("OK", "SEM.CREATE", "pool", 1000)
+	broken.BreakDisk()
+	for i := range 20 {
+		c.Acquire("pool", "HOLDER", fmt.Sprint("h", i), "LEASE", 600_000)
+	}
+	testutil.Until(t, "a write has failed", func() bool {
+		return !broken.Running() || strings.Contains(broken.Log(), "failed to append to logs")
+	})
+	broken.RepairDisk()
+	broken.Start() // the node may have exited
+	broken.AwaitCatchUp(other)
 }

@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"strings"
@@ -58,12 +57,12 @@ func TestLeaderDiskHangs(t *testing.T) {
 	<-time.After(renewedLease/3 - 200*time.Millisecond)
 	leader.Disk.Hang()
 	<-time.After(hang)
-	awaitHealth(t, leader, "disk write stalled")
+	awaitNotReady(leader.Dial(), "disk write stalled")
 	for _, n := range cluster.Without(leader) {
-		awaitHealth(t, n, "")
+		awaitReady(n.Dial())
 	}
 	leader.Disk.Heal()
-	awaitHealth(t, leader, "")
+	awaitReady(leader.Dial())
 
 	for _, permit := range permits {
 		if err := permit.Release(); err != nil {
@@ -86,7 +85,7 @@ func TestLeaderHandsOverWhenStableStoreHangs(t *testing.T) {
 	leader.Dial().MustSend("SEM.NODE", "SNAPSHOT") // saves the log's lower bound there
 
 	cluster.LeaderAfter(term).Dial().Acquire("lock", "HOLDER", "a")
-	awaitHealth(t, leader, "disk write stalled")
+	awaitNotReady(leader.Dial(), "disk write stalled")
 }
 
 func TestHangingSnapshotStopsNoRequests(t *testing.T) {
@@ -100,7 +99,7 @@ func TestHangingSnapshotStopsNoRequests(t *testing.T) {
 	})
 
 	n.Dial().Acquire("lock", "CAPACITY", 1, "HOLDER", "a")
-	awaitHealth(t, n, "")
+	awaitReady(n.Dial())
 }
 
 func TestSharedStorageHangs(t *testing.T) {
@@ -113,14 +112,14 @@ func TestSharedStorageHangs(t *testing.T) {
 		n.Disk.Hang()
 	}
 	for _, n := range cluster.Nodes {
-		awaitHealth(t, n, "CLUSTERDOWN")
+		awaitNotReady(n.Dial(), "")
 	}
 	for _, n := range cluster.Nodes {
 		n.Disk.Heal()
 	}
 
 	for _, n := range cluster.Nodes {
-		awaitHealth(t, n, "")
+		awaitReady(n.Dial())
 	}
 	c.Want(1, "SEM.RELEASE", "lock", "a")
 }
@@ -136,7 +135,7 @@ func TestLeaderIsElectedOnSlowDisks(t *testing.T) {
 
 	leader.Kill()
 
-	awaitHealth(t, cluster.Leader(), "")
+	awaitReady(cluster.Leader().Dial())
 }
 
 // clientOf returns a library client that connects to one node first, and knows the others.
@@ -164,16 +163,4 @@ func longestGrantGap(ctx context.Context, c *client.Client) time.Duration {
 		<-time.After(pause)
 	}
 	return longest
-}
-
-// awaitHealth waits until SEM.PING fails with the given text, or succeeds if the text is empty.
-func awaitHealth(t *testing.T, n *testserver.Node, failure string) {
-	t.Helper()
-	testutil.Until(t, "answering SEM.PING with "+cmp.Or(failure, "PONG"), func() bool {
-		_, err := n.Query("SEM.PING")
-		if failure == "" {
-			return err == nil
-		}
-		return err != nil && strings.Contains(err.Error(), failure)
-	})
 }

@@ -1,27 +1,19 @@
-// Package faults injects faults into clusters of real processes under load, and verifies the recorded history,
-// in the style of Jepsen. Its internal packages are:
+// Package faults breaks real servers on purpose, and checks that the guarantees hold.
 //
-//	load     runs the clients
-//	history  records requests, replies and faults
-//	check    verifies invariants and linearizability
+// A test belongs here if its subject is a crash, a pause, a partition, or a failure of a disk or of Redis. What users and
+// operators do every day belongs in tests/e2e. A fault that needs no process, such as a jumping clock or a torn write,
+// belongs next to the code.
 //
-// Package testserver kills and pauses the nodes and breaks their disks. Package netfault partitions and slows the network
-// between them, and package diskfault makes their disks hang. Clock jumps cannot be injected, because Go bypasses libc.
-// The simulation in package cluster covers them.
+// The name of a file starts with its subject:
 //
-// A round runs one cluster under a random fault schedule. The seed determines the schedule and the clients'
-// choices, but not the timing of processes, so reproducing a failure may take several runs. Pass -artifacts
-// to keep the history of a failed round. Scenarios that random faults rarely produce have dedicated tests.
+//	chaos      random faults under load, in the style of Jepsen; the folder internal records and checks the history
+//	cluster    scenarios that random faults rarely produce, such as a paused leader that resumes
+//	crash      kill -9 of a single node, which must lose nothing that it has acknowledged
+//	disk       a disk that fails or hangs, and a damaged log
+//	redismode  failures of Redis and of the servers that use it; "-run TestRedisMode" selects them
 //
-// Each round also checks that a RATE holds across the faults (rate_test.go). And it resizes a semaphore through the Go
-// client, and checks that the last acknowledged change is in force although copies of older ones arrive late.
+// Each test calls t.Parallel. The tests mostly wait, so a -parallel of twice the number of cores suits them. They need
+// Linux and Redis. "make chaos" and "make faults" run the random ones for longer.
 //
-// By default, rounds are short and use a fixed seed. These environment variables change that:
-//
-//	SEMSERVER_CHAOS_TIME   duration of TestSoak, such as 10m; also makes its default seed random
-//	SEMSERVER_CHAOS_NODES  cluster size of TestSoak: 1, 3 or 5
-//	SEMSERVER_CHAOS_SEED   seed of the first round
-//	SEMSERVER_CHAOS_RACE   if set, -race also applies to the servers
-//
-// To add a fault, define it in faults_test.go and list it in random_test.go.
+// The folders fencing, noisy and trackrecord need other tools or an idle machine, so each has its own make target.
 package faults

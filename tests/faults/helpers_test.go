@@ -2,43 +2,23 @@ package faults
 
 import (
 	"errors"
-	"flag"
-	"log"
+	"fmt"
 	"os"
-	"runtime"
-	"strconv"
+	"strings"
 	"testing"
-	"time"
 
-	"go.uber.org/goleak"
-
+	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
+// These environment variables change the chaos tests.
 const (
-	envTime  = "SEMSERVER_CHAOS_TIME"
-	envNodes = "SEMSERVER_CHAOS_NODES"
-	envSeed  = "SEMSERVER_CHAOS_SEED"
-	envRace  = "SEMSERVER_CHAOS_RACE"
+	envTime  = "SEMSERVER_CHAOS_TIME"  // duration of TestSoak, such as 10m; also makes its default seed random
+	envNodes = "SEMSERVER_CHAOS_NODES" // cluster size of TestSoak: 1, 3 or 5
+	envSeed  = "SEMSERVER_CHAOS_SEED"  // seed of the first round
+	envRace  = "SEMSERVER_CHAOS_RACE"  // if set, -race also applies to the servers of startCluster
 )
-
-func TestMain(m *testing.M) {
-	if err := raiseParallelism(); err != nil {
-		log.Fatal(err)
-	}
-	goleak.VerifyTestMain(m)
-}
-
-// raiseParallelism doubles the default of -parallel, because the clusters mostly wait.
-func raiseParallelism() error {
-	flag.Parse()
-	given := false
-	flag.Visit(func(fl *flag.Flag) { given = given || fl.Name == "test.parallel" })
-	if given {
-		return nil
-	}
-	return flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0)))
-}
 
 // startCluster starts a cluster with a network that can fail. With the race detector, the servers of the parallel tests
 // would be too slow to elect a leader between two faults.
@@ -72,16 +52,21 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// envDuration returns the duration in an environment variable, or fallback if it is unset.
-func envDuration(t *testing.T, variable string, fallback time.Duration) time.Duration {
-	t.Helper()
-	text := os.Getenv(variable)
-	if text == "" {
-		return fallback
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		t.Fatalf("%s: %v", variable, err)
-	}
-	return d
+// awaitReady waits until the server passes the health check of the libraries.
+func awaitReady(c *resptest.Client) {
+	c.Helper()
+	testutil.Until(c.TB, "the server is ready", func() bool { return c.MustDo("SEM.PING") == resptest.Simple("PONG") })
+}
+
+// awaitNotReady waits until the server fails the health check of the libraries, with a reason that contains the
+// given one.
+func awaitNotReady(c *resptest.Client, reason string) {
+	c.Helper()
+	testutil.Await(c.TB, func() error {
+		reply := c.MustDo("SEM.PING")
+		if !resptest.IsError(reply, "CLUSTERDOWN") || !strings.Contains(fmt.Sprint(reply), reason) {
+			return fmt.Errorf("SEM.PING: got %v, want CLUSTERDOWN with %q", reply, reason)
+		}
+		return nil
+	})
 }

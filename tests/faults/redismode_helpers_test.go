@@ -67,24 +67,6 @@ func awaitInfo(c *resptest.Client, section, want string) {
 	})
 }
 
-// awaitReady waits until the server passes the health check of the libraries.
-func awaitReady(c *resptest.Client) {
-	c.Helper()
-	testutil.Until(c.TB, "the server is ready", func() bool { return c.MustDo("SEM.PING") == resptest.Simple("PONG") })
-}
-
-// awaitNotReady waits until the server fails the health check of the libraries, with the given reason.
-func awaitNotReady(c *resptest.Client, reason string) {
-	c.Helper()
-	testutil.Await(c.TB, func() error {
-		reply := c.MustDo("SEM.PING")
-		if !resptest.IsError(reply, "CLUSTERDOWN") || !strings.Contains(fmt.Sprint(reply), reason) {
-			return fmt.Errorf("SEM.PING: got %v, want CLUSTERDOWN with %q", reply, reason)
-		}
-		return nil
-	})
-}
-
 // heldLock is the semaphore k with one permit, which "a" holds and "b" waits for.
 type heldLock struct {
 	t              *testing.T
