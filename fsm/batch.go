@@ -13,11 +13,14 @@ import (
 //
 //	batchMessage message | size of the requests u32 | requests
 
+// batchMessageSize is enough for any batchMessage.
+const batchMessageSize = 168
+
 // AppendBatch appends the header of a batch. The caller must then append the requests, encoded by AppendRequest. size
 // is their total length in bytes.
 func AppendBatch(dst []byte, h BatchHeader, limits semaphore.Limits, size int) []byte {
 	header := &batchMessage{BatchHeader: h, limits: limits}
-	dst = slices.Grow(dst, header.Msgsize()+2*u32Size+size)
+	dst = slices.Grow(dst, batchMessageSize+2*u32Size+size)
 	dst = appendMessage(dst, header)
 	return binary.LittleEndian.AppendUint32(dst, uint32(size))
 }

@@ -202,9 +202,9 @@ func BenchmarkDecodeAcquire(b *testing.B) {
 		b.ReportMetric(float64(len(data)), "bytes")
 	})
 	b.Run("generated", func(b *testing.B) {
-		data := slices.Grow(marshal(nil, &Resume{Acquire: a}), 1024)
+		data := slices.Grow(wrapRequest(Resume{Acquire: a}).pack(nil), 1024)
 		for b.Loop() {
-			if err := unmarshal(data, new(Resume)); err != nil {
+			if err := unmarshal(data, new(requestMessage)); err != nil {
 				b.Fatal(err)
 			}
 		}

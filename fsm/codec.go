@@ -1,21 +1,18 @@
 package fsm
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
 	"time"
 	"unsafe"
 
-	"github.com/tinylib/msgp/msgp"
-
 	"github.com/semserver/semserver/semaphore"
 )
 
 // Entries, replies and snapshots are built from these fields:
 //
-//	message     a u32 size and that many bytes of MessagePack; see schema.go
+//	message     a u32 size and that many bytes of MessagePack; see schema.go and message.go
 //	u8, u32     little-endian integers
 //	uvar, svar  unsigned and signed varints, as in encoding/binary
 //	bool        one byte, 0 or 1
@@ -40,49 +37,6 @@ func updateChecksum(sum uint32, data []byte) uint32 {
 
 func appendChecksum(data []byte) []byte {
 	return binary.LittleEndian.AppendUint32(data, updateChecksum(0, data))
-}
-
-// message is a pointer to a struct of schema.go.
-type message interface {
-	msgp.Marshaler
-	msgp.Unmarshaler
-}
-
-func appendMessage(dst []byte, m message) []byte {
-	sizeOffset := len(dst)
-	dst = binary.LittleEndian.AppendUint32(dst, 0)
-	dst = marshal(dst, m)
-	size := len(dst) - sizeOffset - u32Size
-	binary.LittleEndian.PutUint32(dst[sizeOffset:], uint32(size))
-	return dst
-}
-
-func marshal(dst []byte, m message) []byte {
-	dst, err := m.MarshalMsg(dst)
-	if err != nil {
-		panic(err) // no type in the schema can fail
-	}
-	return dst
-}
-
-// unmarshal decodes all of data into m, which must be zero. It may overwrite the spare capacity of data.
-func unmarshal(data []byte, m message) error {
-	// UnmarshalMsg allocates a slice as soon as it has read its length, so a corrupt length could exhaust the memory.
-	// Skip first verifies, without allocating, that all the items are there.
-	if _, err := msgp.Skip(data); err != nil {
-		return err
-	}
-	if _, err := m.UnmarshalMsg(data); err != nil {
-		return err
-	}
-
-	// UnmarshalMsg ignores unknown fields, and a node that ignored one would diverge from those that know it. To detect
-	// them, encode the message again and compare the bytes.
-	spare := data[len(data):]
-	if !bytes.Equal(marshal(spare, m), data) {
-		return errors.New("message with an unknown field or an irregular encoding")
-	}
-	return nil
 }
 
 func appendText(dst []byte, s string) []byte {

@@ -12,8 +12,8 @@ import (
 // A request is its kind (u8), followed by its fields or by a requestMessage.
 //
 // Acquire, Release and Renew are nearly all of the traffic, and every node decodes each of them, so they and their
-// replies are encoded by hand. An Acquire then takes 60 bytes and decodes in 0.1 µs. As a message, it would take 88
-// bytes, 0.7 µs and four allocations (BenchmarkDecodeAcquire).
+// replies are encoded by hand. An Acquire then takes 60 bytes and decodes in 0.1 µs. As a message, it would take 92
+// bytes, five allocations and several times as long (BenchmarkDecodeAcquire).
 const (
 	kindMessage = 0
 	kindAcquire = 1

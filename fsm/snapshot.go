@@ -62,8 +62,9 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	if sn.records == nil {
 		return 0, errors.New("fsm: snapshot: released")
 	}
-	out := &snapshotWriter{w: w}
-	out.buf = append([]byte(snapshotMagic), byte(sn.version))
+	out := &snapshotWriter{w: w, buf: make([]byte, 0, 4<<10)} // enough for a small state
+	out.buf = append(out.buf, snapshotMagic...)
+	out.buf = append(out.buf, byte(sn.version))
 	out.writeState(sn)
 
 	out.flush() // adds the remaining bytes to out.sum
