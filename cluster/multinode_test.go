@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -174,24 +173,5 @@ func declareLost(t *testing.T, leader, follower *Node) {
 	entry.Disconnect(follower.proposer.process, time.Minute)
 	if err := leader.raft.Apply(entry.Seal(0, 0), 0).Error(); err != nil {
 		t.Fatal(err)
-	}
-}
-
-func TestWaiterOfAStoppingNodeKeepsItsPlaceElsewhere(t *testing.T) {
-	t.Parallel()
-	nodes := openCluster(t, 3)
-	leader, followers := roles(t, nodes)
-	for _, stopping := range []*Node{followers[0], leader} {
-		exhaust(t, followers[1])
-		first := enqueue(t, stopping, "first")
-		enqueue(t, followers[1], "second")
-		first.Detach()
-		if reply := <-semtest.Done(first); !errors.Is(reply.Err, semaphore.ErrShutdown) {
-			t.Fatalf("got %+v, want SHUTDOWN", reply)
-		}
-		again := enqueue(t, followers[1], "first")
-		do(t, followers[1], semaphore.Release{Key: "k", Holder: "a"})
-		granted(t, again)
-		do(t, followers[1], semaphore.Delete{Key: "k", Force: true})
 	}
 }

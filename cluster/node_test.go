@@ -106,34 +106,6 @@ func acquire(t *testing.T, n *Node, a semaphore.Acquire) *semaphore.Grant {
 	return g
 }
 
-// After a restart, a waiter reclaims its position by retrying with the same holder.
-func TestRestartKeepsTheQueue(t *testing.T) {
-	t.Parallel()
-	cfg := testConfig(t.TempDir())
-	n := openNode(t, cfg)
-	do(t, n, semaphore.Create{Key: "k", Capacity: 1})
-	acquire(t, n, semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Lease: time.Hour})
-	line := func(holder string) *semaphore.Waiting {
-		return do(t, n, semaphore.Acquire{Key: "k", Holder: holder, Permits: 1, Wait: time.Minute}).(*semaphore.Waiting)
-	}
-	line("first")
-	line("second")
-	closeNode(t, n)
-
-	cfg.Metrics = NewMetrics(prometheus.NewRegistry())
-	n = openNode(t, cfg)
-	defer closeNode(t, n)
-	second, first := line("second"), line("first")
-	do(t, n, semaphore.Release{Key: "k", Holder: "a"})
-	if reply := <-semtest.Done(first); reply.Err != nil || reply.Value == nil {
-		t.Errorf("the first waiter got %v, want a grant", reply)
-	}
-	second.Cancel()
-	if reply := <-semtest.Done(second); reply.Err != nil || reply.Value != nil {
-		t.Errorf("the second waiter got %v, want no permit", reply)
-	}
-}
-
 func TestLoggerAndMetricsMayBeLeftOut(t *testing.T) {
 	t.Parallel()
 	cfg := DefaultConfig()

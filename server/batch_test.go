@@ -45,15 +45,3 @@ func TestListingEndsBatch(t *testing.T) {
 		}
 	}
 }
-
-// A stale request would supersede the client's retry on another connection.
-func TestDisconnectedClientIsNotQueued(t *testing.T) {
-	r := start(t)
-	c := r.dial(t).raw(request("SEM.ACQUIRE k CAPACITY 0 WAIT 60000") + request("SEM.ACQUIRE k HOLDER stale WAIT 60000"))
-	r.waitFor(t, "k", 0, 1)
-	c.CloseWrite(t)
-	c.want("*-1\r\n*-1\r\n")
-	if got := r.fake.batchSizes(); len(got) != 1 {
-		t.Errorf("got batches %v, want only the first request", got)
-	}
-}

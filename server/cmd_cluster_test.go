@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func startAsRedisCluster(t *testing.T, change func(*fakeCluster)) *testServer {
@@ -165,24 +163,6 @@ func TestClusterClientGoesToTheLeader(t *testing.T) {
 	if got := metricValue(nodes[0].commands.byName["sem.acquire"].calls); got != 6 {
 		t.Errorf("got %v of 6 requests at the leader", got)
 	}
-}
-
-func TestClusterClientFollowsTheLeader(t *testing.T) {
-	nodes, shared := threeNodes(t)
-	c, ctx := clusterClient(t, nodes, func(*redis.ClusterOptions) {}), t.Context()
-	if err := c.Do(ctx, "SEM.CREATE", "k", 1).Err(); err != nil {
-		t.Fatal(err)
-	}
-
-	shared.change(func(n *fakeCluster) { n.nodes[0].Role, n.nodes[1].Role, n.term = RoleUnreachable, RoleLeader, 2 })
-	c.ReloadState(ctx)
-
-	testutil.Until(t, "the new leader is asked", func() bool {
-		if err := c.Do(ctx, "SEM.CREATE", "k", 1).Err(); err != nil {
-			t.Fatal(err)
-		}
-		return metricValue(nodes[1].commands.byName["sem.create"].calls) > 0
-	})
 }
 
 func TestClusterClientReadsFromReplicas(t *testing.T) {

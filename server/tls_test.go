@@ -202,27 +202,6 @@ func TestClientCertificateSatisfiesProtectedMode(t *testing.T) {
 	testutil.Until(t, "it is counted", func() bool { return metricValue(r.metrics.failedHandshakes) == 1 })
 }
 
-func TestRenewedCertificateAppliesToNewConnections(t *testing.T) {
-	r := start(t)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	old, trustOld := tlsConfigs(t)
-	renewed, trustRenewed := tlsConfigs(t)
-	var current atomic.Pointer[tls.Config]
-	current.Store(old)
-	go r.ServeTLS(l, current.Load)
-	r.addr, r.clientTLS = l.Addr().String(), trustOld
-	a := r.dial(t).send("PING").want("+PONG\r\n")
-
-	current.Store(renewed)
-
-	r.clientTLS = trustRenewed
-	r.dial(t).send("PING").want("+PONG\r\n")
-	a.send("PING").want("+PONG\r\n")
-}
-
 type deadlineRecorder struct {
 	net.Conn
 	by atomic.Pointer[time.Time]

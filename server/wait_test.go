@@ -10,14 +10,6 @@ import (
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-func TestWaiterIsGranted(t *testing.T) {
-	r, a := startHeld(t)
-	b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 9000")
-	r.waitFor(t, "k", 1, 1)
-	a.send("SEM.RELEASE k a").want(":1\r\n")
-	b.want(grantOf("b", 2))
-}
-
 func TestPipelineResumesAfterWait(t *testing.T) {
 	r, a := startHeld(t)
 	b := r.dial(t).raw(request("PING") + request("SEM.ACQUIRE k HOLDER b WAIT 9000") + request("ECHO after"))

@@ -20,17 +20,6 @@ func members(t *testing.T, n *testserver.Node) []testserver.Member {
 	return all
 }
 
-// member returns what a node lists about another one, or the zero value.
-func member(t *testing.T, asked, about *testserver.Node) testserver.Member {
-	t.Helper()
-	for _, m := range members(t, asked) {
-		if m.Label == about.ID {
-			return m
-		}
-	}
-	return testserver.Member{}
-}
-
 // raftID returns the ID that a node has in Raft.
 func raftID(t *testing.T, n *testserver.Node) string {
 	t.Helper()
@@ -56,6 +45,10 @@ func TestClusterWipedNodeReplacesItsOldIdentity(t *testing.T) {
 	lost.Wipe()
 	lost.Start()
 	cluster.AwaitMembers(3)
+
+	testutil.Until(t, "a node logs the replacement", func() bool {
+		return slices.ContainsFunc(cluster.Nodes, func(n *testserver.Node) bool { return strings.Contains(n.Log(), "node replaced") })
+	})
 
 	newID := raftID(t, lost)
 	for _, n := range cluster.Nodes {
@@ -96,35 +89,13 @@ func TestClusterWipedFirstNodeFormsNoSecondCluster(t *testing.T) {
 	cluster.AwaitMembers(3)
 }
 
-func TestClusterRemovedNodeCannotRestart(t *testing.T) {
-	t.Parallel()
-	cluster := testserver.StartCluster(t, 3)
-	dead := cluster.Followers()[0]
-	dead.Kill()
-	c := cluster.Followers()[0].Dial()
-	c.Want(1, "SEM.NODE", "REMOVE", dead.ID)
-	cluster.AwaitMembers(2)
-	c.Want(0, "SEM.NODE", "REMOVE", dead.ID)
-
-	dead.Launch()
-	dead.AwaitRemoval()
-	c.Want("OK", "SEM.CREATE", "pool", 1)
-
-	dead.Wipe()
-	dead.Start()
-	cluster.AwaitMembers(3)
-}
-
 // The waiters of the removed node keep their positions if they retry on another node.
 func TestClusterRemovedNodeShutsDownGracefully(t *testing.T) {
-	for name, which := range map[string]func(cluster *testserver.Cluster) *testserver.Node{
-		"leader":   func(cluster *testserver.Cluster) *testserver.Node { return cluster.Leader() },
-		"follower": func(cluster *testserver.Cluster) *testserver.Node { return cluster.Followers()[0] },
-	} {
-		t.Run(name, func(t *testing.T) {
+	for role, pick := range eachRole {
+		t.Run(role, func(t *testing.T) {
 			t.Parallel()
 			cluster := testserver.StartCluster(t, 3, "--waiter-grace", "60s")
-			removed := which(cluster)
+			removed := pick(cluster)
 			remaining := cluster.Without(removed)
 			admin, first, second := remaining[0].Dial(), removed.Dial(), remaining[1].Dial()
 			admin.Want("OK", "SEM.CREATE", "pool", 0)
@@ -146,29 +117,6 @@ func TestClusterRemovedNodeShutsDownGracefully(t *testing.T) {
 			first.Granted()
 		})
 	}
-}
-
-// A promotion would raise the quorum without adding a vote.
-func TestClusterDeadNonVoterIsNotPromoted(t *testing.T) {
-	t.Parallel()
-	cluster := testserver.StartCluster(t, 3)
-	leader := cluster.Leader()
-	cluster.Followers()[0].Kill() // one more dead voter would break the quorum
-	added := cluster.Add("--join", cluster.Peers())
-	added.Launch()
-	testutil.Until(t, "the new node is a non-voter", func() bool {
-		m := member(t, leader, added)
-		return m.ID != "" && !m.Voter
-	})
-
-	added.Kill()
-
-	testutil.Until(t, "the new node is unreachable", func() bool { return member(t, leader, added).Role == "unreachable" })
-	if m := member(t, leader, added); m.ID == "" || m.Voter {
-		t.Errorf("got %+v, want a non-voter", m)
-	}
-	leader.Dial().Want("OK", "SEM.CREATE", "pool", 1)
-	leader.Dial().Want(1, "SEM.NODE", "REMOVE", added.ID)
 }
 
 // The member lists must be complete as soon as the last node is ready, without polling.

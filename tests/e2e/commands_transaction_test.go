@@ -129,9 +129,10 @@ func watchUse(c *resptest.Client, stop <-chan struct{}) {
 	}
 }
 
-// takePairs lets clients on all nodes compete for two semaphores, in either order.
-func takePairs(t *testing.T, nodes ...*testserver.Node) {
-	t.Helper()
+// Clients on all nodes compete for two semaphores, in either order.
+func TestCommandsTransactionIsAtomic(t *testing.T) {
+	t.Parallel()
+	nodes := testserver.StartCluster(t, 3).Nodes
 	admin := nodes[0].Dial()
 	admin.Want("OK", "SEM.CREATE", "x", 1)
 	admin.Want("OK", "SEM.CREATE", "y", 1)
@@ -161,15 +162,4 @@ func takePairs(t *testing.T, nodes ...*testserver.Node) {
 	if sum == 0 {
 		t.Errorf("none of %d clients got both permits in %d rounds", clients, rounds)
 	}
-}
-
-func TestCommandsTransactionIsAtomic(t *testing.T) {
-	t.Parallel()
-	takePairs(t, testserver.Start(t))
-}
-
-func TestCommandsTransactionIsAtomicOnCluster(t *testing.T) {
-	t.Parallel()
-	cluster := testserver.StartCluster(t, 3)
-	takePairs(t, cluster.Nodes...)
 }

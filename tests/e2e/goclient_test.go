@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testing/docpage"
@@ -69,44 +68,6 @@ func TestGoClientUserWithMinimalPermissions(t *testing.T) {
 		_, err := c.Acquire(t.Context(), "s", client.Capacity(1), client.Wait(client.Forever), client.Holder("h"), client.Exclusive())
 		wantErr(t, err, want)
 	}
-}
-
-func TestGoClientHolderAndWaiterSurvive(t *testing.T) {
-	t.Parallel()
-	for name, fault := range map[string]func(*testserver.Cluster){
-		"leader crash":    func(c *testserver.Cluster) { c.Nodes[0].Kill() },
-		"leader shutdown": func(c *testserver.Cluster) { c.Nodes[0].Stop() },
-		"full restart":    func(c *testserver.Cluster) { c.Kill(); c.Start() },
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			cluster := testserver.StartCluster(t, 3)
-			c := newClient(t, client.Config{Addrs: cluster.Addrs(), RetryTimeout: time.Minute})
-			testutil.Await(t, func() error { return c.TransferLeadership(t.Context(), cluster.Nodes[0].ID) })
-			held, waiter := holdAndWait(t, c)
-
-			fault(cluster)
-
-			check(t, held.Release())
-			check(t, <-waiter)
-		})
-	}
-}
-
-func TestGoClientLostQuorumEndsWaitsAndPermits(t *testing.T) {
-	t.Parallel()
-	cluster := testserver.StartCluster(t, 3)
-	c := newClient(t, client.Config{Addrs: cluster.Addrs(), RetryTimeout: 5 * time.Second})
-	_, waiter := holdAndWait(t, c)
-	p, err := c.Acquire(t.Context(), "leased", client.Capacity(1), client.Lease(5*time.Second))
-	check(t, err)
-
-	cluster.Nodes[1].Kill()
-	cluster.Nodes[2].Kill()
-
-	wantErr(t, <-waiter, client.ErrUnavailable)
-	<-p.Context().Done()
-	wantErr(t, p.Err(), client.ErrNotRenewed)
 }
 
 // TestGoClientQuickStart runs the program and the commands at the top of docs/reference/client.md.

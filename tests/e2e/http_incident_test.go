@@ -74,12 +74,6 @@ func TestHTTPSearchFindsEachMatchOnceInFewRequests(t *testing.T) {
 	}
 }
 
-func TestHTTPWhoAmIHasTheGrafanaURL(t *testing.T) {
-	t.Parallel()
-	c := newAPIClient(t, testserver.Start(t, "--grafana-url", "https://grafana.example.com/d/semserver"))
-	c.want("GET /whoami", 200, `"grafana_url":"https://grafana.example.com/d/semserver"`)
-}
-
 func TestHTTPEveryNodeKnowsTheSameEvents(t *testing.T) {
 	t.Parallel()
 	cluster := testserver.StartCluster(t, 3, "--history-interval", "1s")

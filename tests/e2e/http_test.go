@@ -115,7 +115,9 @@ func (c *apiClient) get(path string, result any) {
 }
 
 func TestHTTPOpenAPIDescribesClusterMode(t *testing.T) {
-	checkOpenAPI(t, testserver.Start(t), func(c *apiClient) {
+	n := testserver.Start(t, "--grafana-url", "https://grafana.example.com/d/semserver")
+	checkOpenAPI(t, n, func(c *apiClient) {
+		c.want(`GET /whoami`, 200, `"grafana_url":"https://grafana.example.com/d/semserver"`)
 		c.want(`GET /nodes`, 200, `"quorum":true.*"role":"leader".*"lag":0`)
 		c.want(`GET /health`, 200, `{"ready":true,"quorum":true,"voters":1,"reachable_voters":1}`)
 		c.want(`POST /semaphores/s/resize {"capacity":9,"group_limit":3,"rate":50,"rate_period_ms":1000}`, 200, "")

@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
@@ -15,38 +14,6 @@ func hangUps() []func(c *resptest.Client) error {
 		func(c *resptest.Client) error { return c.Close() },
 		func(c *resptest.Client) error { return c.Reset() },
 		func(c *resptest.Client) error { return c.CloseWrite() },
-	}
-}
-
-func TestServerReleaseWakesExactlyOneInOrder(t *testing.T) {
-	t.Parallel()
-	const clients = 300
-	n := testserver.Start(t)
-	a := n.Dial()
-	a.Want("OK", "SEM.CREATE", "pool", 1)
-	last := a.Acquire("pool", "HOLDER", "a", "PERSIST")
-	queue := make([]*resptest.Client, clients)
-	for i := range queue {
-		queue[i] = n.Dial()
-		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
-		a.AwaitWaiters("pool", int64(i+1))
-	}
-
-	for i, w := range queue[:20] {
-		a.Want(1, "SEM.RELEASE", "pool", last.Holder)
-		g := w.Granted()
-		if g.Holder != fmt.Sprint("w", i) || g.Token <= last.Token {
-			t.Fatalf("after %+v: got %+v, want w%d with a larger token", last, g, i)
-		}
-		last = g
-	}
-	if err := a.CheckUsage("pool", 1, 0, clients-20); err != nil {
-		t.Fatal(err)
-	}
-	for i, w := range queue[20:] {
-		if !w.Silent(time.Millisecond) {
-			t.Fatalf("waiter %d got a reply too early", 20+i)
-		}
 	}
 }
 

@@ -63,7 +63,7 @@ func TestServerGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
 	}
 }
 
-func TestServerRestartKeepsQueuePositions(t *testing.T) {
+func TestServerRestartAfterSIGINTKeepsQueuePositions(t *testing.T) {
 	t.Parallel()
 	n := testserver.Config{}.New(t)
 	n.Start("--waiter-grace", "1m")
@@ -77,7 +77,8 @@ func TestServerRestartKeepsQueuePositions(t *testing.T) {
 		admin.AwaitQueue("pool", names[:i+1]...)
 	}
 
-	n.Stop()
+	n.Signal(syscall.SIGINT) // must act like the SIGTERM of n.Stop
+	n.AwaitExit()
 	for _, w := range queue {
 		w.WantError("SHUTDOWN")
 	}
@@ -89,22 +90,4 @@ func TestServerRestartKeepsQueuePositions(t *testing.T) {
 	}
 	admin.AwaitReconnects("pool")
 	admin.AwaitQueue("pool", names...)
-}
-
-func TestServerShutdownSignals(t *testing.T) {
-	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
-		t.Run(signal.String(), func(t *testing.T) {
-			t.Parallel()
-			n := testserver.Start(t)
-			w := n.Dial()
-			w.Want("OK", "SEM.CREATE", "pool", 0)
-			w.MustSend("SEM.ACQUIRE", "pool", "WAIT", 600000)
-			n.Dial().AwaitWaiters("pool", 1)
-
-			n.Signal(signal)
-
-			w.WantError("SHUTDOWN")
-			n.AwaitExit()
-		})
-	}
 }

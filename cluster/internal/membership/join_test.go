@@ -59,17 +59,6 @@ func TestJoinRejections(t *testing.T) {
 	})
 }
 
-func TestWipedNodeReplacesItself(t *testing.T) {
-	simulate(t, func(s *sim) {
-		n := s.newCluster(3)
-		s.stop(n[2])
-		s.wipe(n[2])
-		s.start(n[2])
-		s.waitCluster(n...)
-		s.waitLog(n[0], "node replaced")
-	})
-}
-
 func TestUniqueLabelReplacesOnlyDeadMember(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newCluster(3, uniqueLabels)
