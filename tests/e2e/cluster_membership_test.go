@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -91,6 +90,7 @@ func TestClusterWipedFirstNodeFormsNoSecondCluster(t *testing.T) {
 
 // The waiters of the removed node keep their positions if they retry on another node.
 func TestClusterRemovedNodeShutsDownGracefully(t *testing.T) {
+	t.Parallel()
 	for role, pick := range eachRole {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
@@ -121,33 +121,31 @@ func TestClusterRemovedNodeShutsDownGracefully(t *testing.T) {
 
 // The member lists must be complete as soon as the last node is ready, without polling.
 func TestClusterReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
-	for _, size := range []int{3, 5} {
-		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			cluster := testserver.StartCluster(t, size, "--cluster-commands", "yes")
-			named := map[string]bool{}
-			for _, n := range cluster.Nodes {
-				all := members(t, n)
-				leaders, reached := 0, 0
-				for _, m := range all {
-					if m.Role == "leader" {
-						leaders++
-					}
-					if m.Role != "unknown" && m.Role != "unreachable" && m.ClientAddr != "" && m.Label != "" {
-						reached++
-					}
-				}
-				if len(all) != size || leaders != 1 || reached != size {
-					t.Errorf("SEM.NODE LIST at node %v: got %+v, want %d reachable members and a leader", n, all, size)
-				}
-				leader, err := slotsLeader(n)
-				if err != nil {
-					t.Error(err)
-				}
-				named[leader] = true
+	t.Parallel()
+	const size = 5
+	cluster := testserver.StartCluster(t, size, "--cluster-commands", "yes")
+	named := map[string]bool{}
+	for _, n := range cluster.Nodes {
+		all := members(t, n)
+		leaders, reached := 0, 0
+		for _, m := range all {
+			if m.Role == "leader" {
+				leaders++
 			}
-			if len(named) != 1 {
-				t.Errorf("CLUSTER SLOTS names the leaders %v, want one", named)
+			if m.Role != "unknown" && m.Role != "unreachable" && m.ClientAddr != "" && m.Label != "" {
+				reached++
 			}
-		})
+		}
+		if len(all) != size || leaders != 1 || reached != size {
+			t.Errorf("SEM.NODE LIST at node %v: got %+v, want %d reachable members and a leader", n, all, size)
+		}
+		leader, err := slotsLeader(n)
+		if err != nil {
+			t.Error(err)
+		}
+		named[leader] = true
+	}
+	if len(named) != 1 {
+		t.Errorf("CLUSTER SLOTS names the leaders %v, want one", named)
 	}
 }

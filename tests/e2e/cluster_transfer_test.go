@@ -3,17 +3,14 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
-)
-
-const (
-	transferInterval        = 2 * time.Second
-	transferTestTime        = 15 * time.Second
-	minTransfers, minRounds = 2, 3
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // errUncertain stands for UNCERTAIN, the only error that a leadership transfer may cause.
@@ -22,65 +19,61 @@ var errUncertain = errors.New("the outcome of a request is uncertain")
 // CLUSTERDOWN fails this test, because nodes must hold requests until there is a new leader.
 func TestClusterAnswersDuringLeadershipTransfers(t *testing.T) {
 	t.Parallel()
+	const (
+		minTransfers = 6
+		minRounds    = 3 // that are not uncertain
+	)
 	cluster := testserver.StartCluster(t, 3)
-	done, moves := make(chan struct{}), make(chan int, 1)
-	go func() { moves <- transferRepeatedly(t, cluster.Addrs(), done) }()
+	transfers := transferRepeatedly(t, cluster.Nodes)
 
-	rounds, uncertain, longest := 0, 0, time.Duration(0)
-	for began := time.Now(); time.Since(began) < transferTestTime || rounds < minRounds; rounds++ {
-		r := &transferRound{nodes: cluster.Nodes, key: fmt.Sprint("round ", rounds), number: rounds}
-		err := r.run()
-		longest = max(longest, r.longest)
-		if errors.Is(err, errUncertain) {
-			uncertain++
-		} else if err != nil {
-			t.Error(err)
-			break
+	deadline := time.Now().Add(4 * testutil.Timeout)
+	complete := 0
+	for i := 0; transfers.Load() < minTransfers || complete < minRounds; i++ {
+		if time.Now().After(deadline) {
+			t.Fatalf("got %d transfers and %d complete rounds, want %d and %d", transfers.Load(), complete, minTransfers, minRounds)
 		}
-	}
-	close(done)
-	moved := <-moves
-	t.Logf("%d rounds, %d of them uncertain, while leadership moved %d times; the longest request took %v", rounds, uncertain, moved, longest)
-	if moved < minTransfers || rounds-uncertain < minRounds {
-		t.Errorf("got %d transfers and %d complete rounds, want at least %d and %d", moved, rounds-uncertain, minTransfers, minRounds)
+
+		r := &transferRound{nodes: cluster.Nodes, key: fmt.Sprint("round ", i), number: i}
+		err := r.run()
+		if errors.Is(err, errUncertain) {
+			continue
+		}
+		check(t, err)
+		complete++
 	}
 }
 
-// transferRepeatedly transfers leadership until stop is closed, and returns the number of transfers.
-func transferRepeatedly(t *testing.T, addrs []string, stop <-chan struct{}) (moved int) {
-	tick := time.NewTicker(transferInterval)
-	defer tick.Stop()
-	for i := 0; ; i++ {
-		select {
-		case <-stop:
-			return moved
-		case <-tick.C:
+// transferRepeatedly asks the nodes in turn to transfer the leadership, until the test ends. It counts the successes.
+func transferRepeatedly(t *testing.T, nodes testserver.Nodes) *atomic.Int64 {
+	var transfers atomic.Int64
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	wg.Go(func() {
+		for i := 0; ; i++ {
+			select {
+			case <-t.Context().Done():
+				return
+			case <-time.After(time.Second):
+			}
+
+			_, err := nodes[i%len(nodes)].Query("SEM.NODE", "TRANSFER")
+			if err == nil {
+				transfers.Add(1)
+			} else if _, refused := errors.AsType[resptest.Error](err); refused {
+				t.Logf("transfer: %v", err)
+			} else {
+				t.Errorf("transfer: %v", err)
+			}
 		}
-		c, err := resptest.Dial(addrs[i%len(addrs)])
-		if err != nil {
-			t.Errorf("transfer: %v", err)
-			return moved
-		}
-		reply, err := c.Do("SEM.NODE", "TRANSFER")
-		_ = c.Close()
-		switch _, refused := reply.(resptest.Error); {
-		case err != nil:
-			t.Errorf("transfer: %v", err)
-			return moved
-		case refused:
-			t.Logf("transfer: %v", reply)
-		default:
-			moved++
-		}
-	}
+	})
+	return &transfers
 }
 
 // transferRound runs each command against a new semaphore.
 type transferRound struct {
-	nodes   testserver.Nodes
-	key     string
-	number  int
-	longest time.Duration
+	nodes  testserver.Nodes
+	key    string
+	number int
 }
 
 // dialNth connects to a node. The nodes rotate from round to round.
@@ -90,9 +83,7 @@ func (r *transferRound) dialNth(i int) *resptest.Client {
 
 // do runs a command on the round's semaphore.
 func (r *transferRound) do(c *resptest.Client, command string, args ...any) (any, error) {
-	began := time.Now()
 	reply, err := c.Do(append([]any{command, r.key}, args...)...)
-	r.longest = max(r.longest, time.Since(began))
 	if e, ok := reply.(resptest.Error); ok && e.Code() == "UNCERTAIN" {
 		return nil, errUncertain
 	}

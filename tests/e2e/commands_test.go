@@ -8,6 +8,7 @@ import (
 )
 
 func TestCommandsTranscripts(t *testing.T) {
+	t.Parallel()
 	transcript.Run(t, "testdata/*.txt", func(t *testing.T, _ string) []string {
 		t.Parallel()
 		return []string{testserver.Start(t).Addr}

@@ -19,6 +19,15 @@ import (
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
+// TestDemo tests examples/pods. Its subtests are not parallel, because each starts hundreds of processes.
+func TestDemo(t *testing.T) {
+	t.Parallel()
+	t.Run("OutputInAPipe", demoOutputInAPipe)
+	t.Run("CtrlCInATerminal", demoCtrlCInATerminal)
+	t.Run("ServesTheConsoleUntilSIGTERM", demoServesTheConsoleUntilSIGTERM)
+	t.Run("EndsWhenItsPipeIsClosed", demoEndsWhenItsPipeIsClosed)
+}
+
 // newDemo returns the command of the demo. When the test ends, the demo must have left no file and no process behind.
 func newDemo(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
@@ -71,7 +80,7 @@ func startUntil(t *testing.T, cmd *exec.Cmd, text string) (line string, rest io.
 	return "", nil
 }
 
-func TestDemoOutputInAPipe(t *testing.T) {
+func demoOutputInAPipe(t *testing.T) {
 	// The demo must work although the default port is taken, and the environment names another server.
 	if listener, err := net.Listen("tcp", "127.0.0.1:7360"); err == nil {
 		defer listener.Close()
@@ -100,7 +109,7 @@ func TestDemoOutputInAPipe(t *testing.T) {
 	}
 }
 
-func TestDemoCtrlCInATerminal(t *testing.T) {
+func demoCtrlCInATerminal(t *testing.T) {
 	cmd := newDemo(t, "-pods", "70")
 	term := terminal.New(t, os.Environ())
 	setTempDir := cmd.Env[len(cmd.Env)-1] // see newDemo
@@ -117,7 +126,7 @@ func TestDemoCtrlCInATerminal(t *testing.T) {
 	}
 }
 
-func TestDemoServesTheConsoleUntilSIGTERM(t *testing.T) {
+func demoServesTheConsoleUntilSIGTERM(t *testing.T) {
 	cmd := newDemo(t)
 	line, _ := startUntil(t, cmd, "Console:")
 	defer cmd.Wait()
@@ -134,7 +143,7 @@ func TestDemoServesTheConsoleUntilSIGTERM(t *testing.T) {
 	}
 }
 
-func TestDemoEndsWhenItsPipeIsClosed(t *testing.T) {
+func demoEndsWhenItsPipeIsClosed(t *testing.T) {
 	cmd := newDemo(t, "-pods", "30")
 	_, output := startUntil(t, cmd, "Console:")
 

@@ -94,9 +94,9 @@ func TestGoClientQuickStart(t *testing.T) {
 	}
 }
 
-// TestGoClientPausedWriterIsRejected runs examples/fencing, which is a module of its own. It is not parallel, because compiling
-// SQLite would starve tests with short leases.
+// TestGoClientPausedWriterIsRejected runs examples/fencing, which is a module of its own.
 func TestGoClientPausedWriterIsRejected(t *testing.T) {
+	t.Parallel()
 	demo := exec.CommandContext(t.Context(), "go", "-C", "../../examples/fencing", "run", ".", "-addr", testserver.Start(t).Addr)
 	demo.Stderr = os.Stderr
 

@@ -81,6 +81,7 @@ func (r replyFields) matches(other replyFields) bool {
 }
 
 func TestHTTPEveryInterfaceHasTheSameFields(t *testing.T) {
+	t.Parallel()
 	n := testserver.Start(t)
 	semctl := testserver.Build(t, "cmd/semctl")
 	spec, err := openapi3.NewLoader().LoadFromFile("../../internal/httpapi/openapi.yaml")

@@ -115,6 +115,7 @@ func (c *apiClient) get(path string, result any) {
 }
 
 func TestHTTPOpenAPIDescribesClusterMode(t *testing.T) {
+	t.Parallel()
 	n := testserver.Start(t, "--grafana-url", "https://grafana.example.com/d/semserver")
 	checkOpenAPI(t, n, func(c *apiClient) {
 		c.want(`GET /whoami`, 200, `"grafana_url":"https://grafana.example.com/d/semserver"`)
@@ -130,6 +131,7 @@ func TestHTTPOpenAPIDescribesClusterMode(t *testing.T) {
 }
 
 func TestHTTPCostsAreSettledAndRetryAfterCoversTheGroup(t *testing.T) {
+	t.Parallel()
 	c := newAPIClient(t, testserver.Start(t))
 	c.want(`PUT /semaphores/s {"capacity":9,"budget":1000,"budget_period_ms":2678400000,"budget_burst":500}`, 204, "")
 	c.want(`POST /semaphores/s/acquire {"holder":"h","cost":800}`, 200, "")
@@ -147,6 +149,7 @@ func TestHTTPCostsAreSettledAndRetryAfterCoversTheGroup(t *testing.T) {
 }
 
 func TestHTTPObeysTheLimitsOfTheServer(t *testing.T) {
+	t.Parallel()
 	n := testserver.Start(t, "--max-memory", "64KiB", "--max-lease", "1h")
 	c := newAPIClient(t, n)
 	c.want(`POST /semaphores/s/acquire {"capacity":1000,"holder":"h","persist":true}`, 400, "--max-lease")
@@ -162,6 +165,7 @@ func TestHTTPObeysTheLimitsOfTheServer(t *testing.T) {
 }
 
 func TestHTTPOpenAPIDescribesRedisMode(t *testing.T) {
+	t.Parallel()
 	n := testserver.StartRedisMode(t, redisd.Run(t).URL())
 	checkOpenAPI(t, n, func(c *apiClient) {
 		c.want(`GET /whoami`, 200, `"mode":"redis"`)
@@ -224,6 +228,7 @@ func checkOpenAPI(t *testing.T, n *testserver.Node, inMode func(*apiClient)) {
 }
 
 func TestHTTPCannotBypassClientCertificates(t *testing.T) {
+	t.Parallel()
 	ca := testutil.NewAuthority(t)
 	files := ca.Issue(t, "127.0.0.1")
 	https := testserver.FreeAddr(t)

@@ -46,6 +46,7 @@ func causeEvents(t *testing.T, n *testserver.Node, key string) (want []string) {
 }
 
 func TestMonitoringEachEventIsLoggedOnce(t *testing.T) {
+	t.Parallel()
 	for mode, nodes := range startBothModes(t, "--log-level", "grant") {
 		var want []string
 		for i, n := range nodes {
@@ -67,6 +68,7 @@ func TestMonitoringEachEventIsLoggedOnce(t *testing.T) {
 }
 
 func TestMonitoringReplayLogsNoEvents(t *testing.T) {
+	t.Parallel()
 	n := testserver.Start(t)
 	causeEvents(t, n, "s")
 	n.AwaitLog("lease expired")
@@ -82,6 +84,7 @@ func TestMonitoringReplayLogsNoEvents(t *testing.T) {
 }
 
 func TestMonitoringToolsMarkAForcedRelease(t *testing.T) {
+	t.Parallel()
 	n := testserver.Start(t, "--log-level", "grant")
 	c := n.Dial()
 	acquire := func(holder string) int64 { return c.Acquire("s", "CAPACITY", 1, "HOLDER", holder).Token }

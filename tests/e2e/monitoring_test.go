@@ -56,6 +56,7 @@ func scrapeBothModes(t *testing.T) [][]byte {
 }
 
 func TestMonitoringMetricNames(t *testing.T) {
+	t.Parallel()
 	scrapes := scrapeBothModes(t)
 
 	t.Run("follow the rules of Prometheus", func(t *testing.T) {
@@ -81,6 +82,7 @@ func TestMonitoringMetricNames(t *testing.T) {
 }
 
 func TestMonitoringAlertsPassTheirUnitTests(t *testing.T) {
+	t.Parallel()
 	if out, err := exec.Command("promtool", "test", "rules", "../../deploy/prometheus/alerts_test.yaml").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -130,6 +132,7 @@ func findInDeploy(t *testing.T, file, pattern string) (found []string) {
 }
 
 func TestMonitoringQueriesReturnData(t *testing.T) {
+	t.Parallel()
 	jobs := startBothModes(t)
 	prometheus := startPrometheus(t, jobs)
 	for job, nodes := range jobs {

@@ -117,6 +117,7 @@ func (m *model) awaitProgress() {
 }
 
 func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
+	t.Parallel()
 	const (
 		capacity = 6
 		lease    = 10 * time.Second

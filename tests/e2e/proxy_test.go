@@ -67,6 +67,7 @@ func postChat(t *testing.T, addr, tenant, body string) net.Conn {
 }
 
 func TestProxyThousandsWaitOnOneConnection(t *testing.T) {
+	t.Parallel()
 	const (
 		waiters   = 5000
 		maxMemory = 200_000_000
@@ -117,6 +118,7 @@ func TestProxyThousandsWaitOnOneConnection(t *testing.T) {
 }
 
 func TestProxyFlagsReachTheRequest(t *testing.T) {
+	t.Parallel()
 	node := testserver.Start(t)
 	node.Dial().Want("OK", "SEM.CREATE", "llm", 0)
 
@@ -137,6 +139,7 @@ func TestProxyFlagsReachTheRequest(t *testing.T) {
 }
 
 func TestProxySIGTERMLetsAStreamFinish(t *testing.T) {
+	t.Parallel()
 	finish := make(chan struct{})
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.(http.Flusher).Flush()
@@ -166,6 +169,7 @@ func TestProxySIGTERMLetsAStreamFinish(t *testing.T) {
 }
 
 func TestProxyBlockedLogKeepsNoPermit(t *testing.T) {
+	t.Parallel()
 	addr := testserver.FreeAddr(t) // the log cannot tell the port
 	node := testserver.Start(t)
 	cmd := exec.CommandContext(t.Context(), testserver.Build(t, "cmd/semctl"), "proxy", "--addr", node.Addr,
@@ -187,6 +191,7 @@ func TestProxyBlockedLogKeepsNoPermit(t *testing.T) {
 }
 
 func TestProxyMistakesOfTheOperatorAreLogged(t *testing.T) {
+	t.Parallel()
 	node := testserver.StartRedisMode(t, redisd.Run(t).URL())
 	proxy := startReplica(t, node.Addr, "http://127.0.0.1:1",
 		"--sem", "llm", "--capacity", "1", "--permits", "2", "--group-header", "X-Tenant")
@@ -199,6 +204,7 @@ func TestProxyMistakesOfTheOperatorAreLogged(t *testing.T) {
 // TestProxySidecarArguments starts the proxy of each Kubernetes manifest with other addresses, and sends it a request.
 // tests/docs runs the command lines of the guides.
 func TestProxySidecarArguments(t *testing.T) {
+	t.Parallel()
 	podArgs := regexp.MustCompile(`args:\n((?: +- --.*\n)+)`)
 	address := regexp.MustCompile(`--(listen|metrics-listen|upstream)=\S+`)
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

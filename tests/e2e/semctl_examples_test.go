@@ -41,6 +41,7 @@ func TestSemctlExampleCommandLines(t *testing.T) {
 }
 
 func TestSemctlExampleManifestsAreValidYAML(t *testing.T) {
+	t.Parallel()
 	for _, file := range must(filepath.Glob(examples + "*/*.yaml")) {
 		var err error
 		for d := yaml.NewDecoder(bytes.NewReader(must(os.ReadFile(file)))); err == nil; {

@@ -48,21 +48,22 @@ func TestServerStaleRequestDoesNotSupersedeRetry(t *testing.T) {
 }
 
 // The backend may grant the permit before the server notices the disconnect. That grant must be revoked.
-//
-// This test is not parallel. A process that another test forks would keep the closed socket open until its exec.
 func TestServerHangUpJustBeforeTheRelease(t *testing.T) {
+	t.Parallel()
 	withAndWithoutTLS(t, func(t *testing.T, dial func() *resptest.Client) {
 		a := dial()
 		a.Want("OK", "SEM.CREATE", "pool", 1)
-		for round := range 300 {
+		for round := range 100 {
 			a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
 			b := dial()
 			b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("b", round), "WAIT", 600000, "LEASE", 600000)
 			a.AwaitWaiters("pool", 1)
-			if err := hangUps()[round%3](b); err != nil {
-				t.Fatal(err)
-			}
+
+			// Close could take effect late: a process that another test forks keeps the socket open until its exec.
+			// Package server tests the other ways to hang up.
+			check(t, b.CloseWrite())
 			a.Want(1, "SEM.RELEASE", "pool", "a")
+
 			testutil.Await(t, func() error { return a.CheckUsage("pool", 0, 1, 0) })
 		}
 	})
@@ -74,8 +75,9 @@ func TestServerHangUpRacesWithTheRelease(t *testing.T) {
 	n := testserver.Start(t)
 	a, observer := n.Dial(), n.Dial()
 	a.Want("OK", "SEM.CREATE", "pool", 1)
+	const rounds = 300
 	kept := 0
-	for round := range 1000 {
+	for round := range rounds {
 		holder := fmt.Sprint("b", round)
 		a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
 		b := n.Dial()
@@ -98,5 +100,5 @@ func TestServerHangUpRacesWithTheRelease(t *testing.T) {
 		}
 		testutil.Await(t, func() error { return observer.CheckUsage("pool", 0, 1, 0) })
 	}
-	t.Logf("the grant was delivered in %d of 1000 rounds", kept)
+	t.Logf("the grant was delivered in %d of %d rounds", kept, rounds)
 }

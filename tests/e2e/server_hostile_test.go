@@ -33,9 +33,10 @@ func malformed() []string {
 	}
 }
 
-// memoryLimit allows for the overhead of the race detector.
-const memoryLimit = 1 << 30
+// hostileMemoryLimit allows for the overhead of the race detector.
+const hostileMemoryLimit = 1 << 30
 
+// This test is not parallel, because it compares latencies, and its attackers use all CPUs.
 func TestServerHostileClientsDoNotAffectOthers(t *testing.T) {
 	n := testserver.Start(t)
 	c := n.Dial()
@@ -55,8 +56,8 @@ func TestServerHostileClientsDoNotAffectOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("p99 of a round: %v alone, %v with hostile clients; %d MiB resident", baseline, attacked, resident>>20)
-	if resident > memoryLimit {
-		t.Errorf("memory: got %d bytes, want at most %d", resident, memoryLimit)
+	if resident > hostileMemoryLimit {
+		t.Errorf("memory: got %d bytes, want at most %d", resident, hostileMemoryLimit)
 	}
 	if limit := 10*baseline + time.Second; attacked > limit {
 		t.Errorf("p99 of a round with hostile clients: got %v, want at most %v", attacked, limit)
