@@ -123,7 +123,7 @@ func TestClusterRemovedNodeShutsDownGracefully(t *testing.T) {
 func TestClusterReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
 	t.Parallel()
 	const size = 5
-	cluster := testserver.StartCluster(t, size, "--cluster-commands", "yes")
+	cluster := startSteadyCluster(t, size, "--cluster-commands", "yes")
 	named := map[string]bool{}
 	for _, n := range cluster.Nodes {
 		all := members(t, n)

@@ -7,10 +7,9 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/resptest"
-	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
-// transaction runs commands between MULTI and EXEC, and returns their replies.
+// transaction runs commands between MULTI and EXEC, and returns their replies. None may be an error.
 func transaction(c *resptest.Client, commands ...[]any) []any {
 	c.Helper()
 	c.MustSend("MULTI")
@@ -26,6 +25,11 @@ func transaction(c *resptest.Client, commands ...[]any) []any {
 	replies, ok := c.MustReceive().([]any)
 	if !ok || len(replies) != len(commands) {
 		c.Fatalf("EXEC: got %v, want %d replies", replies, len(commands))
+	}
+	for i, reply := range replies {
+		if rejection, ok := reply.(resptest.Error); ok {
+			c.Fatalf("%v in a transaction: %v", commands[i][0], rejection)
+		}
 	}
 	return replies
 }
@@ -78,7 +82,7 @@ func watchPairs(c *resptest.Client, stop <-chan struct{}) {
 // A transaction is not split, even if it exceeds the usual size of a log entry.
 func TestCommandsLongTransactionIsAtomic(t *testing.T) {
 	t.Parallel()
-	cluster := testserver.StartCluster(t, 3)
+	cluster := startSteadyCluster(t, 3)
 	admin := cluster.Nodes[0].Dial()
 	admin.Want("OK", "SEM.CREATE", "x", 1_000_000)
 	admin.Want("OK", "SEM.CREATE", "y", 1_000_000)
@@ -132,7 +136,7 @@ func watchUse(c *resptest.Client, stop <-chan struct{}) {
 // Clients on all nodes compete for two semaphores, in either order.
 func TestCommandsTransactionIsAtomic(t *testing.T) {
 	t.Parallel()
-	nodes := testserver.StartCluster(t, 3).Nodes
+	nodes := startSteadyCluster(t, 3).Nodes
 	admin := nodes[0].Dial()
 	admin.Want("OK", "SEM.CREATE", "x", 1)
 	admin.Want("OK", "SEM.CREATE", "y", 1)

@@ -18,6 +18,7 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testing/proxy"
 	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -45,6 +46,13 @@ func must[T any](v T, err error) T {
 		panic(err)
 	}
 	return v
+}
+
+// startSteadyCluster starts a cluster for a test that an election would fail. Its leader outlasts the stalls of a busy
+// machine.
+func startSteadyCluster(t *testing.T, size int, flags ...string) *testserver.Cluster {
+	t.Helper()
+	return testserver.StartCluster(t, size, append([]string{"--election-timeout", "2s"}, flags...)...)
 }
 
 // tempFile writes a new file, and returns its path.

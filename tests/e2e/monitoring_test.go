@@ -19,10 +19,10 @@ import (
 )
 
 // startBothModes starts several servers in each mode.
-func startBothModes(t testing.TB, flags ...string) map[string]testserver.Nodes {
+func startBothModes(t *testing.T, flags ...string) map[string]testserver.Nodes {
 	t.Helper()
 	// An election could lose an event.
-	cluster := testserver.StartCluster(t, 3, append([]string{"--election-timeout", "2s"}, flags...)...)
+	cluster := startSteadyCluster(t, 3, flags...)
 	url := redisd.Run(t).URL()
 	return map[string]testserver.Nodes{
 		"cluster": cluster.Nodes,
