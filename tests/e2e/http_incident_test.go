@@ -29,7 +29,7 @@ func TestHTTPFollowerReportsDeadNodesAndALostQuorum(t *testing.T) {
 func TestHTTPSearchFindsEachMatchOnceInFewRequests(t *testing.T) {
 	t.Parallel()
 	const holders = 15_000
-	n := testserver.Start(t)
+	n := testserver.Config{NoRace: true}.Start(t) // the race detector would slow the setup down tenfold
 	conn := n.Dial()
 	conn.MustDo("SEM.CREATE", "s", holders)
 

@@ -108,13 +108,14 @@ func TestRedisModeIdleSemaphoresRunNoScripts(t *testing.T) {
 			c.Acquire(key, "PERMITS", permits, "LEASE", redismode.Forever)
 		}
 	}
-	awaitTwoPasses := func() {
+
+	// The first passes may still see the work of the setup.
+	testutil.Await(t, func() error {
 		r.MustDo(t, "CONFIG", "RESETSTAT")
 		testutil.Until(t, "the reconciler has read every List twice", func() bool { return r.Calls("llen") >= 2*semaphores })
-	}
-	awaitTwoPasses() // lets the work of the setup finish
-	awaitTwoPasses()
-	if got := r.Calls("eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"); got != 0 {
-		t.Errorf("Redis ran %d scripts, want 0", got)
-	}
+		if got := r.Calls("eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"); got != 0 {
+			return fmt.Errorf("got %d calls of scripts, want 0", got)
+		}
+		return nil
+	})
 }

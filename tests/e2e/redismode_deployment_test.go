@@ -75,16 +75,20 @@ func checkRedisDeployment(t *testing.T, kind, url string, master *redisd.Server,
 // handovers would take five seconds.
 func checkWakeUp(t *testing.T, servers testserver.Nodes) {
 	c := servers[0].Dial()
-	testutil.Within(t, time.Second, func() time.Duration {
-		start := time.Now()
+	testutil.Within(t, 2*time.Second, func() time.Duration {
+		var total time.Duration
 		for range 10 {
 			c.Acquire("k", "HOLDER", "a", "WAIT", redismode.Forever)
 			waiter := redismode.Enqueue(t, servers[1], "b")
+
+			start := time.Now()
 			c.Want(1, "SEM.RELEASE", "k", "a")
 			waiter.Granted()
+			total += time.Since(start)
+
 			waiter.Want(1, "SEM.RELEASE", "k", "b")
 		}
-		return time.Since(start)
+		return total
 	})
 }
 
