@@ -36,7 +36,6 @@ def permit_in_generator(name: str):
 async def async_chunks():
     for number in itertools.count():
         yield f"{number}\n"
-        await asyncio.sleep(0.01)
 
 
 def open_generator(name: str):
@@ -58,7 +57,13 @@ def closed_generator(generator: Annotated[Generator, Depends(open_generator)]):
 
 @app.get("/closed-async-generator")
 def closed_async_generator(generator: Annotated[AsyncGenerator, Depends(open_async_generator)]):
-    return StreamingResponse(generator)
+    # The hang-up must find the generator at its `yield`. A cancellation inside it would end it anyway.
+    async def relay():
+        async for chunk in generator:
+            yield chunk
+            await asyncio.sleep(0.01)
+
+    return StreamingResponse(relay())
 
 
 async def hold_permit(name: str):
