@@ -66,8 +66,8 @@ func postChat(t *testing.T, addr, tenant, body string) net.Conn {
 	return conn
 }
 
+// This test is not parallel. Beside other tests, opening its 5,000 connections one by one takes ten times as long.
 func TestProxyThousandsWaitOnOneConnection(t *testing.T) {
-	t.Parallel()
 	const (
 		waiters   = 5000
 		maxMemory = 200_000_000
