@@ -32,6 +32,9 @@ func capacities() map[string]int64 { return map[string]int64{"k1": 1, "k2": 2, "
 // history for capacity, token and order violations.
 func TestGuaranteesHoldUnderFaults(t *testing.T) {
 	first, last := uint64(1), *faultSeeds
+	if testing.Short() {
+		last = 2 // one cluster of five nodes, and one of three
+	}
 	if *faultSeed != 0 {
 		first, last = *faultSeed, *faultSeed
 	}
