@@ -34,8 +34,8 @@ func RunWithin(t *testing.T, bounds Bounds, open func(t *testing.T) semaphore.Ba
 	for _, c := range slices.Concat(serialCases(), detachCases()) {
 		t.Run(c.name, func(t *testing.T) { c.run(newSem(t)) })
 	}
-	// The naive backend, which tests the other cases, lacks the rules of these.
-	for _, c := range slices.Concat(parallelCases(), rateCases(), revisionCases(), oldGrantCases()) {
+
+	for _, c := range parallelCases() {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			c.run(newSem(t))
@@ -47,7 +47,7 @@ func parallelCases() []testCase {
 	return slices.Concat(
 		batchCases(), inspectCases(), capacityCases(), createCases(), fencingCases(), leaseCases(), settingsCases(),
 		waitCases(), fairnessCases(), concurrencyCases(), idempotencyCases(), revokeCases(),
-		provisionalCases(), templateCases(), hangUpCases(), ownerCases(),
+		provisionalCases(), templateCases(), hangUpCases(), ownerCases(), rateCases(), revisionCases(), oldGrantCases(),
 	)
 }
 
