@@ -1,4 +1,4 @@
-# To add a check, add it to .ci/run, which contributors can run too.
+# To add a check, add it to a job in .ci/run, which contributors can run too.
 name: CI
 
 on:
@@ -16,11 +16,29 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  # The first answer. This job needs only Go and Redis, like a contributor's "make test".
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@v7
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: .ci/run test
+
+  others:
+    name: ${{ matrix.job }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        job: [lint, race, e2e, faults, libraries, clients, docs] # the other jobs of .ci/run
     steps:
       - uses: actions/checkout@v7
         with: {persist-credentials: false}
       - uses: ./.github/actions/setup
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.job }}
