@@ -1,4 +1,4 @@
-# `make` or `make help` lists the targets.
+# `make` or `make help` lists the main targets, and `make help-all` the others too.
 
 SHELL       := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -11,9 +11,15 @@ LDFLAGS     := -s -w -X github.com/semserver/semserver/internal/version.release=
 
 export PATH := $(CURDIR)/.cache/bin:$(PATH)
 
+# RACE=1 turns on the race detector.
+GO_TEST := $(GO) test
+ifdef RACE
+GO_TEST := GORACE='suppressions=$(CURDIR)/tools/race-suppressions.txt' $(GO) test -race -timeout 20m
+endif
+
 .DEFAULT_GOAL := help
 
-##@ Start here
+##@ Try it
 
 .PHONY: demo
 demo: ## Show in half a minute how a semaphore protects a database from 121 starting pods
@@ -30,26 +36,21 @@ run: build ## Build both programs, and run one node with its data in ./semserver
 build: ## Build bin/semserver and bin/semctl
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/semserver ./cmd/semctl
 
-# The tests are mostly idle, so run several packages in parallel even on two cores.
-.PHONY: test
-test: redis ## Run the tests of all packages outside tests/ and check the repository
-	$(GO) test -p 4 $$($(GO) list ./... | grep -v '/semserver/tests') ./tests/docs
-
-# A line that starts with "##@" is a heading, and a target's description follows "##".
-# A long description continues on a second line, at its parenthesis.
-.PHONY: help
-help: ## List the targets
-	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", headings++ ? "\n" : "", substr($$0, 5) } \
-	  /^[a-z0-9-]+:.*## / { if (length($$2) > 80) sub(/ \(/, sprintf("\n%22s(", ""), $$2); \
-	    printf "  %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-
 ##@ Check a change
+
+PACKAGES = $(shell $(GO) list ./... | grep -v /semserver/tests/) ./tests/docs
+
+# Most tests wait for timers or for other processes. So every suite runs more of them at once than there are cores.
+# A larger heap saves a third of the processor time of the random tests.
+.PHONY: test
+test: redis ## Test all packages, and check the links of the documentation (PKG=./fsm ARGS='-run Lease' RACE=1)
+	GOGC=400 $(GO_TEST) -p 4 -parallel 8 $(or $(PKG),$(PACKAGES)) $(ARGS)
 
 # The module in tests/docs/testdata is left out, because it compiles only with a block from a page.
 MODULE_FILES = $(shell find . \( -name '.?*' -o -name node_modules -o -name testdata \) -prune -o -name go.mod -print)
 
 .PHONY: lint
-lint: ## Run gofmt, go vet and golangci-lint in every Go module, and check go.mod and generated code
+lint: ## Lint every Go module, and check that generated code is current
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "These files need gofmt:"; echo "$$files"; exit 1; fi
 	@for module in $(sort $(dir $(MODULE_FILES))); do \
 	  echo "== $$module"; \
@@ -59,6 +60,75 @@ lint: ## Run gofmt, go vet and golangci-lint in every Go module, and check go.mo
 	$(GO) mod tidy -diff
 	@before=$$(cksum fsm/schema_gen.go); $(GO) generate ./fsm; \
 	  if [ "$$before" != "$$(cksum fsm/schema_gen.go)" ]; then echo "fsm/schema_gen.go was out of date; commit the new one."; exit 1; fi
+	@for patch in tests/faults/trackrecord/*.patch; do git apply --check $$patch || { echo "Update $$patch."; exit 1; }; done
+
+.PHONY: generate
+generate: ## Regenerate the codecs of the state machine and the reference pages
+	$(GO) generate ./fsm
+	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients/redis -run TestReference -update
+
+##@ Run the tests in one folder (ARGS='-run Restore' selects some)
+
+.PHONY: test-e2e
+test-e2e: redis prometheus ## tests/e2e: real servers and semctl, as a user meets them (RACE=1)
+	@tools/install tmux
+	$(GO_TEST) -parallel 8 ./tests/e2e $(ARGS)
+
+.PHONY: test-faults
+test-faults: redis ## tests/faults: crashes, partitions, failing disks and a failing Redis (RACE=1)
+	$(GO_TEST) -parallel 4 ./tests/faults ./tests/faults/internal/... $(ARGS)
+
+.PHONY: test-clients
+test-clients: test-sdk test-redis-clients ## tests/clients: our libraries, and third-party Redis clients
+
+.PHONY: test-sdk
+test-sdk: redis ## tests/clients/sdk: only the contract of our libraries (DRIVERS=java,go MODES=one)
+	$(GO) -C tests/clients/sdk test -tags sdk -parallel 16 -timeout 30m $(ARGS)
+
+.PHONY: test-docs
+test-docs: build redis ## tests/docs: the commands and the code on every page
+	tests/docs/setup
+	$(GO) test -tags docs -count=1 -parallel 16 ./tests/docs $(ARGS)
+
+.PHONY: test-deploy
+test-deploy: build redis prometheus ## tests/deploy: the Helm chart, the compose file and the runbooks
+	@tools/install bwrap ip openssl python3-venv
+	@tools/install-pinned helm kubernetes-validate docker-compose
+	$(GO) test -tags deploy -count=1 -parallel 8 ./tests/deploy $(ARGS)
+
+.PHONY: test-java
+test-java: build ## sdk/java: one library's own tests and lint (also test-python and test-typescript)
+	@tools/install javac mvn
+	@tools/install-pinned java21
+	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java -Djava21=java21 spotless:check test
+
+##@ More: other parts
+
+.PHONY: test-python
+test-python: build ## Lint and type-check the Python library, and test it on python3 and on 3.13 (ARGS='-k gevent')
+	sdk/python/tests/run $(ARGS)
+
+.PHONY: test-typescript
+test-typescript: build sdk/typescript/node_modules ## Lint and test the TypeScript library
+	cd sdk/typescript && npm run -s lint && npm test -s
+
+.PHONY: test-redis-clients
+test-redis-clients: redis ## Test the main third-party Redis clients (ARGS='-only jedis'; ARGS=-all needs Rust)
+	$(GO) run ./tests/clients/redis $(ARGS)
+
+.PHONY: test-console
+test-console: build redis internal/httpapi/console/node_modules tests/e2e/console/node_modules ## Test the web console in Chromium
+	@tools/install "$${CHROMIUM:-chromium}"
+	cd internal/httpapi/console && npm run -s format -- --check && npm run -s build -- --check
+	node --test --test-concurrency=2 --test-reporter=spec tests/e2e/console/*.test.js
+
+.PHONY: test-proxy
+test-proxy: ## Test four "semctl proxy" with the official OpenAI client, a leader kill and a proxy kill
+	tests/e2e/testdata/openai/run $(ARGS)
+
+.PHONY: test-litellm
+test-litellm: build ## Test the LiteLLM example with four proxies (ARGS='-k outage')
+	examples/litellm/tests/run $(ARGS)
 
 # actionlint runs shellcheck on the scripts in the workflows.
 .PHONY: lint-workflows
@@ -76,91 +146,7 @@ lint-workflows: ## Check the workflows, the shell scripts, the issue forms and d
 govulncheck: ## Look for known vulnerabilities in the Go code that we ship (needs vuln.go.dev)
 	$(TOOL) govulncheck ./cmd/... ./client/... ./semservertest/...
 
-.PHONY: test-e2e
-test-e2e: redis terminal prometheus ## Run the Go tests in tests/, which start real servers (SUITE=e2e ARGS='-run TestCluster')
-	$(GO) test -p 3 -timeout 20m ./tests/$(or $(SUITE),...) $(ARGS)
-
-.PHONY: test-all
-test-all: redis terminal prometheus ## Run all tests with the race detector, then test the client libraries
-	GORACE='suppressions=$(CURDIR)/tools/race-suppressions.txt' $(GO) test -race -p 3 -timeout 20m ./...
-	$(GO) -C examples/fencing test ./...
-	$(MAKE) clients
-
-##@ Test one part
-
-.PHONY: test-console
-test-console: build redis internal/httpapi/console/node_modules tests/e2e/console/node_modules ## Test the web console in Chromium
-	@tools/install "$${CHROMIUM:-chromium}"
-	cd internal/httpapi/console && npm run -s format -- --check && npm run -s build -- --check
-	node --test --test-concurrency=2 --test-reporter=spec tests/e2e/console/*.test.js
-
-# The pages mostly wait for jobs and timeouts, so many run at once.
-.PHONY: test-docs
-test-docs: build redis ## Run the commands and the code of the documentation (Linux; ARGS='-run /migrate')
-	tests/docs/setup
-	$(GO) test -tags docs -count=1 -parallel 16 ./tests/docs $(ARGS)
-
-.PHONY: test-deploy
-test-deploy: build redis prometheus ## Validate the Helm chart and the compose file, run their servers, and follow the runbooks (Linux)
-	@tools/install bwrap ip openssl python3-venv
-	@tools/install-pinned helm kubernetes-validate docker-compose
-	$(GO) test -tags deploy -count=1 -parallel 8 ./tests/deploy $(ARGS)
-
-.PHONY: test-proxy
-test-proxy: ## Test four "semctl proxy" with the official OpenAI client, a leader kill and a proxy kill
-	tests/e2e/testdata/openai/run $(ARGS)
-
-.PHONY: test-litellm
-test-litellm: build ## Test the LiteLLM example with four proxies (ARGS='-k outage')
-	examples/litellm/tests/run $(ARGS)
-
-.PHONY: monitoring
-monitoring: redis prometheus ## Test the event log, the alerts and the dashboard with a real Prometheus
-	$(GO) test -count=1 ./tests/e2e -run ^TestMonitoring
-
-##@ Test the clients
-
-.PHONY: clients
-clients: test-clients test-sdk ## Test Redis clients and our libraries against one node, a cluster and Redis mode
-
-.PHONY: test-clients
-test-clients: redis ## Test only the Redis clients (ARGS='-only jedis')
-	$(GO) run ./tests/clients/redis $(ARGS)
-
-# These tests mostly wait for leases and timeouts, so many run at once.
-.PHONY: test-sdk
-test-sdk: redis ## Test only our libraries (DRIVERS=go,python,asyncio,typescript,java MODES=one ARGS='-run Outage')
-	$(GO) -C tests/clients/sdk test -tags sdk -parallel 16 -timeout 30m $(ARGS)
-
-.PHONY: test-python
-test-python: build ## Lint and type-check the Python library, and test it on python3 and on 3.13 (ARGS='-k gevent')
-	sdk/python/tests/run $(ARGS)
-
-.PHONY: test-typescript
-test-typescript: build sdk/typescript/node_modules ## Lint and test the TypeScript library
-	cd sdk/typescript && npm run -s lint && npm test -s
-
-.PHONY: test-java
-test-java: build ## Lint and test the Java library
-	@tools/install javac mvn
-	@tools/install-pinned java21
-	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java -Djava21=java21 spotless:check test
-
-##@ Test under faults and load
-
-.PHONY: fencing
-fencing: ## Count the updates that paused holders lose in PostgreSQL, without and with fencing (FOR=30s, Linux)
-	@tools/install postgres
-	$(GO) -C tests/faults/fencing test -timeout 0 -for $(or $(FOR),30s) $(ARGS)
-
-.PHONY: models
-models: ## Check the models of the parallel log write and of leases with spin (SIZE=long)
-	@tools/install spin cc
-	models/check $(SIZE)
-
-.PHONY: track-record
-track-record: redis ## Bring back each serious bug of the past, and check that its test finds it (BUGS=revoked-reissue)
-	GO='$(GO)' tests/faults/trackrecord/run $(BUGS)
+##@ More: faults and load
 
 .PHONY: chaos
 chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
@@ -169,8 +155,8 @@ chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
 	SEMSERVER_CHAOS_TIME=$(or $(FOR),10m) SEMSERVER_CHAOS_NODES=$(or $(NODES),3) SEMSERVER_CHAOS_SEED=$(SEED) \
 	  $(GO) test -count=1 -timeout 0 -v -run 'TestSoak|TestLeaderDiskHangs' ./tests/faults
 
-.PHONY: faults
-faults: ## Repeatedly kill a node under load (ROUNDS=200)
+.PHONY: crash-loop
+crash-loop: ## Repeatedly kill a node under load (ROUNDS=200)
 	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests/faults
 
 .PHONY: noisy
@@ -178,14 +164,30 @@ noisy: redis ## Run greedy clients beside one that renews a lease (FOR=10s NODES
 	SEMSERVER_NOISY_TIME=$(FOR) SEMSERVER_NOISY_NODES=$(NODES) SEMSERVER_NOISY_IDLE=$(or $(IDLE),yes) \
 	  $(GO) test -tags noisy -count=1 -timeout 60m -v ./tests/faults/noisy $(ARGS)
 
+.PHONY: fencing
+fencing: ## Count the updates that paused holders lose in PostgreSQL, without and with fencing (FOR=30s, Linux)
+	@tools/install postgres
+	$(GO) -C examples/fencing test ./...
+	$(GO) -C tests/faults/fencing test -timeout 0 -for $(or $(FOR),30s) $(ARGS)
+
+.PHONY: models
+models: ## Check the models of the parallel log write and of leases with spin (SIZE=long)
+	@tools/install spin cc
+	models/check $(SIZE)
+
+# By default, Go minimizes each new input for up to a minute, which would leave no time to fuzz.
 .PHONY: fuzz
 fuzz: ## Run every fuzz target (FUZZTIME=30s each)
 	@for package in $$($(GO) list ./...); do \
 	  for target in $$($(GO) test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
 	    echo "== $$package $$target"; \
-	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$package; \
+	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x $$package; \
 	  done; \
 	done
+
+.PHONY: track-record
+track-record: redis ## Bring back each serious bug of the past, and check that its test finds it (BUGS=revoked-reissue)
+	GO='$(GO)' tests/faults/trackrecord/run $(BUGS)
 
 .PHONY: bench
 bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine (about 17 minutes; ARGS='-h' lists options)
@@ -196,10 +198,12 @@ bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine
 
 .PHONY: nightly
 nightly: ## Run the long fault, fuzz and release suites (about an hour)
-	$(MAKE) test-clients ARGS=-all
+	$(MAKE) test PKG=./redisbackend/internal/script ARGS=-model-seeds=1000
+	$(MAKE) test-redis-clients ARGS=-all
+	$(MAKE) test-litellm
 	$(MAKE) chaos NODES=3
 	$(MAKE) chaos NODES=5
-	$(MAKE) faults
+	$(MAKE) crash-loop
 	$(MAKE) fencing FOR=5m
 	$(MAKE) noisy
 	$(MAKE) test-sdk MODES=frozen,cutoff,killed
@@ -210,15 +214,7 @@ nightly: ## Run the long fault, fuzz and release suites (about an hour)
 	$(MAKE) test-release
 	$(MAKE) test-image
 
-##@ Generate
-
-.PHONY: generate
-generate: ## Regenerate the codecs of the state machine from fsm/schema.go
-	$(GO) generate ./fsm
-
-.PHONY: docs
-docs: ## Regenerate the reference pages
-	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients/redis -run TestReference -update
+##@ More: the console, the site and releases
 
 .PHONY: console
 console: internal/httpapi/console/node_modules ## Format the web console's source and rebuild its bundle
@@ -231,8 +227,6 @@ site: ## Build the documentation site in .cache/site, and check its links
 .PHONY: site-serve
 site-serve: site ## Build the site and serve it at http://127.0.0.1:8000 (PORT=8000)
 	python3 -m http.server --bind 127.0.0.1 --directory .cache/site $(or $(PORT),8000)
-
-##@ Release
 
 .PHONY: image
 image: ## Build the container image
@@ -257,6 +251,16 @@ test-release: ## Build a release, then install and use its archive, libraries an
 	tests/deploy/release.sh
 	tests/deploy/deb.sh dist/github/*_$$(dpkg --print-architecture).deb
 
+# A line that starts with "##@" is a heading, and a target's description follows "##". A long description continues on a
+# second line, at its parenthesis. The short help ends before the first heading that starts with "More".
+.PHONY: help help-all
+help help-all:
+	@awk -F ':.* ## ' -v target=$@ ' \
+	  /^##@ More/ && target == "help" { print "\n\"make help-all\" also lists chaos, bench, the site, releases and more."; exit } \
+	  /^##@ / { printf "%s%s\n", headings++ ? "\n" : "", substr($$0, 5) } \
+	  /^[a-z0-9-]+:.* ## / { if (length($$2) > 90) sub(/ \(/, sprintf("\n%24s(", ""), $$2); printf "  %-19s %s\n", $$1, $$2 } \
+	  ' $(MAKEFILE_LIST)
+
 # The next targets install missing test dependencies.
 .PHONY: redis
 redis:
@@ -265,10 +269,6 @@ redis:
 .PHONY: prometheus
 prometheus:
 	@tools/install prometheus promtool
-
-.PHONY: terminal
-terminal:
-	@tools/install tmux
 
 %/node_modules: %/package-lock.json
 	@tools/install node npm

@@ -13,7 +13,7 @@
 //	redismode  failures of Redis and of the servers that use it; "-run TestRedisMode" selects them
 //
 // Each test calls t.Parallel. The tests mostly wait, so a -parallel of twice the number of cores suits them. They need
-// Linux and Redis. "make chaos" and "make faults" run the random ones for longer.
+// Linux and Redis. "make chaos" and "make crash-loop" run the random ones for longer.
 //
 // The folders fencing, noisy and trackrecord need other tools or an idle machine, so each has its own make target.
 package faults
