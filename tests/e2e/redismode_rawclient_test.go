@@ -102,3 +102,33 @@ func TestRedisModeExpiredRawLeaseGoesToWaiter(t *testing.T) {
 	c.Want(0, "SEM.RELEASE", "k", "raw")
 	redismode.AwaitPermits(t, r, 0, 1)
 }
+
+func TestRedisModeReconcileCommandRepairsPublicKeys(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		damage   []any
+		restored int
+	}{
+		"leaked permit": {[]any{"RPOP", "sem:k:permits"}, 1},
+		"deleted List":  {[]any{"DEL", "sem:k:permits"}, 2},
+		"deleted ZSET":  {[]any{"DEL", "sem:k:holders"}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := redisd.Run(t)
+			c := testserver.StartRedisMode(t, r.URL(), "--reconcile-every", "1h").Dial()
+			g := c.Acquire("k", "CAPACITY", 3, "HOLDER", "a", "LEASE", redismode.Forever)
+			r.MustDo(t, tc.damage...)
+
+			c.Want(tc.restored, "SEM.RECONCILE", "k")
+			c.Want(0, "SEM.RECONCILE", "k")
+			redismode.AwaitPermits(t, r, 2, 1)
+			c.Want(1, "SEM.CHECK", "k", "a", g.Token)
+			c.Acquire("k", "HOLDER", "b", "PERMITS", 2)
+			c.Want(nil, "SEM.ACQUIRE", "k")
+			c.Want(1, "SEM.RELEASE", "k", "a")
+			c.Want(1, "SEM.RELEASE", "k", "b")
+			redismode.AwaitPermits(t, r, 3, 0)
+		})
+	}
+}
