@@ -13,7 +13,7 @@ import (
 //
 //	batchMessage message | size of the requests u32 | requests
 
-// batchMessageSize is enough for any batchMessage.
+// batchMessageSize is the room that AppendBatch reserves for a batchMessage. A larger one only costs an allocation.
 const batchMessageSize = 168
 
 // AppendBatch appends the header of a batch. The caller must then append the requests, encoded by AppendRequest. size

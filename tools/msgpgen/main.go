@@ -242,6 +242,10 @@ func (g *generator) fields(t types.Type, path string) ([]field, error) {
 			key = f.Name()
 		}
 
+		if option != "" && option != "flatten" && option != "always" {
+			return nil, fmt.Errorf("field %s: unknown option %q in its tag", f.Name(), option)
+		}
+
 		if option == "flatten" {
 			inner, err := g.fields(f.Type(), fieldPath)
 			if err != nil {
