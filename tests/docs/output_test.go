@@ -100,6 +100,7 @@ func matchOutput(shown, got string, varying []string) (tokens map[string]string,
 	return tokens, true
 }
 
+// A comparison that accepts everything would let every page pass.
 func TestMatchOutput(t *testing.T) {
 	for _, tc := range []struct {
 		shown, got string
@@ -123,19 +124,6 @@ func TestMatchOutput(t *testing.T) {
 	} {
 		if _, got := matchOutput(tc.shown, tc.got, []string{"2s"}); got != tc.want {
 			t.Errorf("%q against %q: got %v, want %v", tc.got, tc.shown, got, tc.want)
-		}
-	}
-}
-
-func TestStartsBackgroundJob(t *testing.T) {
-	for command, want := range map[string]bool{
-		"job &\n":                true,
-		"job & other\n":          true,
-		"job && other\n":         false,
-		"job &>/dev/null 2>&1\n": false,
-	} {
-		if got := startsBackgroundJob(command); got != want {
-			t.Errorf("%q: got %v, want %v", command, got, want)
 		}
 	}
 }

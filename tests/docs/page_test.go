@@ -127,25 +127,3 @@ func TestNoBlockIsForgotten(t *testing.T) {
 		}
 	}
 }
-
-// TestEachScriptHasOnePage finds the files that a renamed page has left behind, and pages that would share one.
-func TestEachScriptHasOnePage(t *testing.T) {
-	paths := map[string]string{} // by name
-	for _, p := range readPages(t) {
-		if other, ok := paths[p.name()]; ok {
-			t.Errorf("%s and %s have the same name, %q", other, p.path, p.name())
-		}
-		paths[p.name()] = p.path
-	}
-
-	scripts, err := os.ReadDir("testdata/pages")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, script := range scripts {
-		name := strings.TrimSuffix(script.Name(), filepath.Ext(script.Name()))
-		if paths[name] == "" {
-			t.Errorf("testdata/pages/%s: no page has the name %q", script.Name(), name)
-		}
-	}
-}

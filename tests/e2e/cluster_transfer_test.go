@@ -38,7 +38,7 @@ func TestClusterAnswersDuringLeadershipTransfers(t *testing.T) {
 		if errors.Is(err, errUncertain) {
 			continue
 		}
-		check(t, err)
+		noError(t, err)
 		complete++
 	}
 }

@@ -29,7 +29,7 @@ func wantErr(t *testing.T, got, want error) {
 func holdAndWait(t *testing.T, c *client.Client) (held *client.Permit, waiter <-chan error) {
 	t.Helper()
 	held, err := c.Acquire(t.Context(), "s", client.Capacity(1), client.Persist())
-	check(t, err)
+	noError(t, err)
 	result := make(chan error, 1)
 	go func() {
 		_, err := c.Acquire(t.Context(), "s", client.Holder("waiter"), client.Exclusive(), client.Wait(4*testutil.Timeout))
@@ -50,8 +50,8 @@ func TestGoClientMutualTLS(t *testing.T) {
 	complete := clientTLS(t, ca, files)
 
 	held, waiter := holdAndWait(t, newClient(t, client.Config{Addrs: addrs, TLS: complete}))
-	check(t, held.Release())
-	check(t, <-waiter)
+	noError(t, held.Release())
+	noError(t, <-waiter)
 
 	for _, incomplete := range []*tls.Config{{RootCAs: complete.RootCAs}, {Certificates: complete.Certificates}, nil} {
 		_, err := newClient(t, client.Config{Addrs: addrs, TLS: incomplete}).Acquire(t.Context(), "s", client.FailOpen())
@@ -75,15 +75,15 @@ func TestGoClientUserWithMinimalPermissions(t *testing.T) {
 func TestGoClientQuickStart(t *testing.T) {
 	t.Parallel()
 	root, err := filepath.Abs("../..")
-	check(t, err)
+	noError(t, err)
 	blocks := docpage.CoveredBlocks(t, filepath.Join(root, "docs/reference/client.md"), 2)
 	program := strings.Replace(blocks[0], client.DefaultAddr, semservertest.Start(t), 1)
 	commands := blocks[1]
 
 	// The page expects the new directory next to the clone.
 	dir := filepath.Join(t.TempDir(), "loader")
-	check(t, os.Mkdir(dir, 0o700))
-	check(t, os.Symlink(root, filepath.Join(dir, "../semserver")))
+	noError(t, os.Mkdir(dir, 0o700))
+	noError(t, os.Symlink(root, filepath.Join(dir, "../semserver")))
 	writeFile(t, filepath.Join(dir, "main.go"), program)
 
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", commands)

@@ -32,15 +32,15 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// check ends the test if err is not nil.
-func check(t testing.TB, err error) {
+// noError ends the test if err is not nil.
+func noError(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-// must panics if the test's environment cannot be set up. That ends all tests, so use check for an error of semserver.
+// must panics if the test's environment cannot be set up. That ends all tests, so use noError for an error of semserver.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -65,20 +65,20 @@ func tempFile(t *testing.T, text string) string {
 
 func writeFile(t *testing.T, path, text string) {
 	t.Helper()
-	check(t, os.WriteFile(path, []byte(text), 0o600))
+	noError(t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 // fullPipe returns a pipe that nobody reads, and in which the next write blocks.
 func fullPipe(t *testing.T) *os.File {
 	t.Helper()
 	r, w, err := os.Pipe()
-	check(t, err)
+	noError(t, err)
 	t.Cleanup(func() {
 		r.Close()
 		w.Close()
 	})
 
-	check(t, w.SetWriteDeadline(time.Now().Add(500*time.Millisecond)))
+	noError(t, w.SetWriteDeadline(time.Now().Add(500*time.Millisecond)))
 	w.Write(make([]byte, 1<<20)) // times out once the pipe is full
 	return w
 }
@@ -87,7 +87,7 @@ func fullPipe(t *testing.T) *os.File {
 func startRelay(t *testing.T, targets ...string) *proxy.Proxy {
 	t.Helper()
 	p, err := proxy.Start(targets...)
-	check(t, err)
+	noError(t, err)
 	t.Cleanup(func() { p.Close() })
 	return p
 }
@@ -96,7 +96,7 @@ func startRelay(t *testing.T, targets ...string) *proxy.Proxy {
 func newClient(t *testing.T, config client.Config) *client.Client {
 	t.Helper()
 	c, err := client.New(config)
-	check(t, err)
+	noError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }

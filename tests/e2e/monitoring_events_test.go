@@ -90,7 +90,7 @@ func TestMonitoringToolsMarkAForcedRelease(t *testing.T) {
 	acquire := func(holder string) int64 { return c.Acquire("s", "CAPACITY", 1, "HOLDER", holder).Token }
 	semctlRelease := func(args ...string) {
 		args = append([]string{"--addr", n.Addr, "release", "s"}, args...)
-		check(t, exec.Command(testserver.Build(t, "cmd/semctl"), args...).Run())
+		noError(t, exec.Command(testserver.Build(t, "cmd/semctl"), args...).Run())
 	}
 	awaitEvent := func(message, holder string) {
 		line := fmt.Sprintf(`"msg":%q,"semaphore":"s","holder":%q`, message, holder)
@@ -107,7 +107,7 @@ func TestMonitoringToolsMarkAForcedRelease(t *testing.T) {
 
 	body := fmt.Sprintf(`{"holder": "listed", "token": %d, "force": true}`, acquire("listed"))
 	response, err := http.Post("http://"+n.HTTP+"/v1/semaphores/s/release", "application/json", strings.NewReader(body))
-	check(t, err)
+	noError(t, err)
 	response.Body.Close()
 	awaitEvent("released by force", "listed")
 }

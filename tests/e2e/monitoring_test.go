@@ -49,7 +49,7 @@ func scrapeBothModes(t *testing.T) [][]byte {
 		c.MustDo("SEM.ACQUIRE", "api")
 
 		body, err := httpGet("http://" + n.HTTP + "/metrics")
-		check(t, err)
+		noError(t, err)
 		scrapes = append(scrapes, body)
 	}
 	return scrapes
@@ -62,7 +62,7 @@ func TestMonitoringMetricNames(t *testing.T) {
 	t.Run("follow the rules of Prometheus", func(t *testing.T) {
 		for _, scrape := range scrapes {
 			problems, err := promlint.New(bytes.NewReader(scrape)).Lint()
-			check(t, err)
+			noError(t, err)
 			for _, problem := range problems {
 				t.Errorf("%s: %s", problem.Metric, problem.Text)
 			}
@@ -71,7 +71,7 @@ func TestMonitoringMetricNames(t *testing.T) {
 
 	t.Run("in the documentation exist", func(t *testing.T) {
 		doc, err := os.ReadFile("../../docs/operation/monitoring.md")
-		check(t, err)
+		noError(t, err)
 		all := bytes.Join(scrapes, nil)
 		for _, match := range regexp.MustCompile("`(semserver_[a-z_]*[a-z])`").FindAllSubmatch(doc, -1) {
 			if name := string(match[1]); !bytes.Contains(all, []byte("# TYPE "+name+" ")) {
@@ -103,7 +103,7 @@ func startPrometheus(t *testing.T, jobs map[string]testserver.Nodes) string {
 	cmd := exec.CommandContext(t.Context(), "prometheus", "--log.level=warn",
 		"--config.file", file, "--storage.tsdb.path", t.TempDir(), "--web.listen-address", addr)
 	cmd.Stderr = t.Output()
-	check(t, cmd.Start())
+	noError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
 	return addr
 }
@@ -121,7 +121,7 @@ func hasData(prometheus, query string) error {
 func findInDeploy(t *testing.T, file, pattern string) (found []string) {
 	t.Helper()
 	text, err := os.ReadFile("../../deploy/" + file)
-	check(t, err)
+	noError(t, err)
 	for _, match := range regexp.MustCompile(pattern).FindAllSubmatch(text, -1) {
 		found = append(found, string(match[1]))
 	}
@@ -143,7 +143,7 @@ func TestMonitoringQueriesReturnData(t *testing.T) {
 		variables := strings.NewReplacer("$job", job, "$semaphore", ".*", "$__rate_interval", "1m")
 		for _, quoted := range findInDeploy(t, "grafana/dashboard.json", `"expr": (".*")`) {
 			var query string
-			check(t, json.Unmarshal([]byte(quoted), &query))
+			noError(t, json.Unmarshal([]byte(quoted), &query))
 			if job == "redis" && strings.Contains(query, "semserver_memory_") {
 				continue // only cluster mode has a memory quota
 			}

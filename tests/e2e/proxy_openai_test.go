@@ -142,7 +142,7 @@ func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
 	// This request makes sure that the proxy which is killed holds a permit.
 	victim := replicas[len(replicas)-1]
 	endless, err := http.Post(victim.url()+"/v1/chat/completions", "application/json", strings.NewReader(`{"user": "endless"}`))
-	check(t, err)
+	noError(t, err)
 	defer endless.Body.Close()
 
 	var output testutil.LogBuffer
@@ -150,8 +150,8 @@ func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
 	callers.Stdout = &output
 	callers.Stderr = &output
 	stop, err := callers.StdinPipe()
-	check(t, err)
-	check(t, callers.Start())
+	noError(t, err)
+	noError(t, callers.Start())
 	defer func() { t.Logf("callers:\n%s", &output) }()
 
 	m.awaitProgress()
@@ -160,14 +160,14 @@ func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
 	victim.Kill()
 	killedAt := time.Now()
 	m.awaitProgress()
-	check(t, stop.Close())
-	check(t, callers.Wait())
+	noError(t, stop.Close())
+	noError(t, callers.Wait())
 
 	// The other proxies release everything. What the killed one holds expires within one lease.
 	c := newClient(t, client.Config{Addrs: []string{front.Addr}})
 	testutil.Await(t, func() error {
 		for holder, err := range c.Holders(t.Context(), "llm") {
-			check(t, err)
+			noError(t, err)
 			if !strings.Contains(holder.Holder, fmt.Sprintf("-%d-", victim.Pid())) || holder.Remaining > lease {
 				return fmt.Errorf("still held: %+v", holder)
 			}

@@ -36,7 +36,7 @@ func startReplica(t *testing.T, semserver, upstream string, flags ...string) *re
 	p, err := process.Start(cmd, func(line string) bool {
 		return json.Unmarshal([]byte(line), &listening) == nil && listening.Msg == "listening"
 	})
-	check(t, err)
+	noError(t, err)
 	t.Cleanup(func() {
 		p.Kill()
 		testserver.CheckLog(t, "proxy", p.Log())
@@ -44,7 +44,7 @@ func startReplica(t *testing.T, semserver, upstream string, flags ...string) *re
 			t.Logf("log of a proxy:\n%s", p.Log())
 		}
 	})
-	check(t, p.AwaitReady())
+	noError(t, p.AwaitReady())
 
 	if !strings.HasPrefix(listening.Listen, "127.0.0.1:") {
 		t.Fatalf("the proxy listens on %s, want loopback", listening.Listen)
@@ -57,12 +57,12 @@ func (r *replica) url() string { return "http://" + r.addr }
 // postChat opens a connection and sends a request of a tenant. It does not wait for the response.
 func postChat(t *testing.T, addr, tenant, body string) net.Conn {
 	conn, err := net.Dial("tcp", addr)
-	check(t, err)
+	noError(t, err)
 	t.Cleanup(func() { conn.Close() })
 
 	_, err = fmt.Fprintf(conn, "POST /v1/chat/completions HTTP/1.1\r\nHost: llm\r\nX-Tenant: %s\r\n"+
 		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", tenant, len(body), body)
-	check(t, err)
+	noError(t, err)
 	return conn
 }
 
@@ -101,7 +101,7 @@ func TestProxyThousandsWaitOnOneConnection(t *testing.T) {
 				t.Errorf("the proxy has %d connections to semserver, want 1", n)
 			}
 			peak, err := proxy.PeakResident()
-			check(t, err)
+			noError(t, err)
 			t.Logf("the proxy takes %d MB", peak/1e6)
 			if peak > maxMemory {
 				t.Errorf("the proxy takes %d bytes, want at most %d", peak, maxMemory)
@@ -153,7 +153,7 @@ func TestProxySIGTERMLetsAStreamFinish(t *testing.T) {
 	node := testserver.Start(t)
 	proxy := startReplica(t, node.Addr, upstream.URL, "--sem", "llm", "--capacity", "1", "--lease", "10m", "--drain-timeout", "10m")
 	resp, err := http.Get(proxy.url())
-	check(t, err)
+	noError(t, err)
 	defer resp.Body.Close()
 
 	proxy.Signal(syscall.SIGTERM)
@@ -164,7 +164,7 @@ func TestProxySIGTERMLetsAStreamFinish(t *testing.T) {
 	if err != nil || string(body) != "done" {
 		t.Errorf("got %q (error: %v), want the whole stream", body, err)
 	}
-	check(t, proxy.AwaitExit())
+	noError(t, proxy.AwaitExit())
 	node.Dial().AwaitInfo("llm", "releases", 1)
 }
 
@@ -175,7 +175,7 @@ func TestProxyBlockedLogKeepsNoPermit(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), testserver.Build(t, "cmd/semctl"), "proxy", "--addr", node.Addr,
 		"--listen", addr, "--upstream", "http://127.0.0.1:1", "--sem", "llm", "--capacity", "1")
 	cmd.Stderr = fullPipe(t)
-	check(t, cmd.Start())
+	noError(t, cmd.Start())
 	t.Cleanup(func() { cmd.Wait() })
 
 	caller := &http.Client{Timeout: testutil.Timeout}
@@ -215,7 +215,7 @@ func TestProxySidecarArguments(t *testing.T) {
 
 	for _, file := range []string{"docs/guides/limit-http.md", "examples/kubernetes/vendor-sidecar.yaml"} {
 		content, err := os.ReadFile("../../" + file)
-		check(t, err)
+		noError(t, err)
 		matches := podArgs.FindAllStringSubmatch(string(content), -1)
 		if len(matches) == 0 {
 			t.Errorf("%s shows no proxy", file)
@@ -226,13 +226,13 @@ func TestProxySidecarArguments(t *testing.T) {
 			proxy := startReplica(t, node.Addr, upstream.URL, strings.Fields(flags)...)
 
 			resp, err := http.Get(proxy.url())
-			check(t, err)
+			noError(t, err)
 			token, err := io.ReadAll(resp.Body)
 			resp.Body.Close()
 			if err != nil || resp.StatusCode != http.StatusOK || len(token) == 0 {
 				t.Errorf("%s: %s: got %s %q (error: %v), want a token", file, match[0], resp.Status, token, err)
 			}
-			check(t, proxy.Stop())
+			noError(t, proxy.Stop())
 		}
 	}
 }

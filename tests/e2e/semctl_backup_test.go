@@ -99,7 +99,7 @@ func TestSemctlKeepDeletesOnlyOldBackups(t *testing.T) {
 	const newest = "semserver-29990101T000000Z.backup"
 	for _, name := range slices.Concat(foreign, obsolete, []string{newest}) {
 		writeFile(t, filepath.Join(dir, name), "")
-		check(t, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Now().Add(-2*time.Hour)))
+		noError(t, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Now().Add(-2*time.Hour)))
 	}
 	const inProgress = ".semserver-2.tmp"
 	writeFile(t, filepath.Join(dir, inProgress), "")

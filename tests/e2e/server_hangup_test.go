@@ -61,7 +61,7 @@ func TestServerHangUpJustBeforeTheRelease(t *testing.T) {
 
 			// Close could take effect late: a process that another test forks keeps the socket open until its exec.
 			// Package server tests the other ways to hang up.
-			check(t, b.CloseWrite())
+			noError(t, b.CloseWrite())
 			a.Want(1, "SEM.RELEASE", "pool", "a")
 
 			testutil.Await(t, func() error { return a.CheckUsage("pool", 0, 1, 0) })

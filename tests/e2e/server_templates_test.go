@@ -38,7 +38,7 @@ func wantOneGrant(t *testing.T, c *client.Client, name string, capacity int64) {
 	wg.Wait()
 
 	info, err := c.Info(t.Context(), name)
-	check(t, err)
+	noError(t, err)
 	if granted.Load() != 1 || info.Capacity != capacity {
 		t.Fatalf("%s: got %d grants and capacity %d, want 1 and %d", name, granted.Load(), info.Capacity, capacity)
 	}
@@ -73,10 +73,10 @@ func TestServerTemplateAppliesFromTheFirstGrant(t *testing.T) {
 				t.Error(err)
 			}
 			_, err := c.Delete(t.Context(), "llm-a", true)
-			check(t, err)
+			noError(t, err)
 			wantOneGrant(t, c, "llm-a", 7)
 
-			check(t, c.Create(t.Context(), "llm-explicit", 2, client.CreateOptions{}))
+			noError(t, c.Create(t.Context(), "llm-explicit", 2, client.CreateOptions{}))
 			n.Dial().Acquire("llm-explicit")
 			n.Dial().Acquire("llm-explicit") // SEM.CREATE has taken no rate from the template
 		})
@@ -91,7 +91,7 @@ func wantTemplateWithoutTheLibrary(t *testing.T, n *testserver.Node) {
 	raw.Want("QUEUED", "SEM.ACQUIRE", "llm-multi", "CAPACITY", 100)
 	raw.Want("QUEUED", "SEM.ACQUIRE", "llm-multi", "CAPACITY", 100)
 	raw.MustDo("EXEC")
-	check(t, raw.CheckUsage("llm-multi", 1, 4, 0))
+	noError(t, raw.CheckUsage("llm-multi", 1, 4, 0))
 
 	raw.Acquire("llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "1")
 	raw.Want("WAITING 600000", "SEM.ACQUIRE", "llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "2")
@@ -99,10 +99,10 @@ func wantTemplateWithoutTheLibrary(t *testing.T, n *testserver.Node) {
 	for range 2 {
 		url := "http://" + n.HTTP + "/v1/semaphores/llm-http/acquire"
 		response, err := http.Post(url, "application/json", strings.NewReader(`{"capacity": 100}`))
-		check(t, err)
-		check(t, response.Body.Close())
+		noError(t, err)
+		noError(t, response.Body.Close())
 	}
-	check(t, raw.CheckUsage("llm-http", 1, 4, 0))
+	noError(t, raw.CheckUsage("llm-http", 1, 4, 0))
 }
 
 func TestServerAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
@@ -131,7 +131,7 @@ func TestServerAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
 
 			weighted := 0
 			for group, err := range clients[n].Groups(t.Context(), name) {
-				check(t, err)
+				noError(t, err)
 				if group.Group != "" && group.Weight == int64(n.Number) {
 					weighted++
 				}

@@ -184,10 +184,10 @@ func TestLeaseExpiryAcrossLeaderChanges(t *testing.T) {
 	for moving := true; moving; {
 		select {
 		case err := <-granted:
-			must(t, err)
+			noError(t, err)
 			moving = false
 		case <-time.After(transferInterval):
-			must(t, transferLeadership(cluster))
+			noError(t, transferLeadership(cluster))
 			changes++
 		}
 	}

@@ -109,7 +109,7 @@ func TestDisconnectFromFollowerRemovesWaiter(t *testing.T) {
 			rest := cluster.Without(lead)
 			c, waiters := fillQueue(t, lead, rest[0], rest[1])
 
-			must(t, hangUp(waiters[1]))
+			noError(t, hangUp(waiters[1]))
 
 			c.AwaitQueue("lock", "w0", "w2")
 			expectGrantOrder(t, c, []*resptest.Client{waiters[0], waiters[2]}, "w0", "w2")

@@ -187,7 +187,7 @@ func TestFiveNodesTolerateTwoFailures(t *testing.T) {
 }
 
 // A partitioned leader appends entries that never commit, and truncates them when it rejoins. The truncation
-// must not prevent a restart.
+// noError not prevent a restart.
 func TestRestartAfterLogTruncation(t *testing.T) {
 	t.Parallel()
 	cluster := startCluster(t, 3)

@@ -21,17 +21,17 @@ func zeroLogPage(t *testing.T, dataDir string) {
 		t.Fatalf("no log segments: %v", err)
 	}
 	segment, err := os.OpenFile(segments[len(segments)-1], os.O_RDWR, 0)
-	must(t, err)
+	noError(t, err)
 	defer segment.Close()
 
 	// A segment is allocated ahead, so zeros follow its entries.
 	head := make([]byte, 1<<20)
 	_, err = io.ReadFull(segment, head)
-	must(t, err)
+	noError(t, err)
 	usedPages := len(bytes.TrimRight(head, "\x00")) / pageSize
 
 	_, err = segment.WriteAt(make([]byte, pageSize), int64(usedPages/2*pageSize))
-	must(t, err)
+	noError(t, err)
 }
 
 func takeAllPermits(c *resptest.Client) {
@@ -75,5 +75,5 @@ func TestMemberWithDamagedLogDoesNotVote(t *testing.T) {
 	leader.Start()
 	damaged.Wipe()
 	damaged.Start()
-	must(t, damaged.Dial().CheckUsage("pool", 200, 0, 0))
+	noError(t, damaged.Dial().CheckUsage("pool", 200, 0, 0))
 }

@@ -41,7 +41,7 @@ func TestLeaderDiskHangs(t *testing.T) {
 	for _, n := range cluster.Nodes {
 		c := clientOf(t, cluster, n)
 		permit, err := c.Acquire(t.Context(), "held", client.Capacity(3), client.Lease(renewedLease))
-		must(t, err)
+		noError(t, err)
 		permits = append(permits, permit)
 
 		load.Go(func() {
@@ -143,7 +143,7 @@ func clientOf(t *testing.T, cluster *testserver.Cluster, first *testserver.Node)
 	t.Helper()
 	addrs := append([]string{first.Addr}, cluster.Without(first).Addrs()...)
 	c, err := client.New(client.Config{Addrs: addrs})
-	must(t, err)
+	noError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }

@@ -45,7 +45,7 @@ func transferLeadership(cluster *testserver.Cluster) error {
 	return err
 }
 
-func must(t testing.TB, err error) {
+func noError(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

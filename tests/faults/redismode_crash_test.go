@@ -95,7 +95,7 @@ func TestRedisModeReconcilerRepairsAfterRawClientCrash(t *testing.T) {
 	testserver.StartRedisMode(t, r.URL(), "--reconcile-every", "100ms", "--reconcile-grace", grace.String()).Dial().Want("OK", "SEM.CREATE", "k", 2)
 	raw := redismode.DialRaw(t, r)
 
-	must(t, raw.Take("crashed", 100*time.Millisecond))
+	noError(t, raw.Take("crashed", 100*time.Millisecond))
 	redismode.AwaitPermits(t, r, 2, 0)
 
 	start := time.Now()

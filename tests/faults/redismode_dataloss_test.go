@@ -22,7 +22,7 @@ func forEachDataLoss(t *testing.T, test func(t *testing.T, r *redisd.Server, los
 	t.Run("empty restart", func(t *testing.T) {
 		t.Parallel()
 		r := redisd.Run(t)
-		test(t, r, func() { must(t, r.RestartEmpty()) })
+		test(t, r, func() { noError(t, r.RestartEmpty()) })
 	})
 }
 
@@ -52,7 +52,7 @@ func TestRedisModeIdleServerDetectsRestartFromOldSnapshot(t *testing.T) {
 	r.MustDo(t, "SAVE")
 	c.Acquire("k", "LEASE", forever)
 
-	must(t, r.Restart())
+	noError(t, r.Restart())
 
 	wantLogged(t, s, lostWrites)
 	wantWriteLosses(t, s, 1)

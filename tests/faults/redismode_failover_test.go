@@ -20,7 +20,7 @@ func TestRedisModeWaiterSurvivesSentinelFailover(t *testing.T) {
 	awaitReplication(t, old, 2)
 
 	old.Kill()
-	must(t, s.Moved(old))
+	noError(t, s.Moved(old))
 	lock.handOver()
 }
 
@@ -30,11 +30,11 @@ func TestRedisModeWaiterSurvivesResharding(t *testing.T) {
 	lock := newHeldLock(t, c.URL())
 	slot, to := nextMigration(t, c)
 	from, err := c.OpenSlot(slot, to)
-	must(t, err)
-	must(t, redisd.MoveKey(from, to, "sem:{k}:holders"))
+	noError(t, err)
+	noError(t, redisd.MoveKey(from, to, "sem:{k}:holders"))
 	lock.wantClusterDown([][]any{{"SEM.ACQUIRE", "k"}, {"SEM.RELEASE", "k", "a"}})
 
-	must(t, c.Reshard(slot, to))
+	noError(t, c.Reshard(slot, to))
 	lock.handOver()
 	redismode.AwaitPermits(t, clusterMaster(t, c), 1, 0)
 }
@@ -44,9 +44,9 @@ func TestRedisModeLoadSurvivesSentinelFailover(t *testing.T) {
 	s := redisd.RunSentinels(t)
 	servers := redismode.StartServers(t, 2, s.URL(), redismode.CreateDocumentedUser(t, s.Servers)...)
 	testMasterCrash(t, servers, s.Servers[0], 2, func() *redisd.Server {
-		must(t, s.Moved(s.Servers[0]))
+		noError(t, s.Moved(s.Servers[0]))
 		master, err := s.Leader()
-		must(t, err)
+		noError(t, err)
 		return master
 	})
 }
@@ -57,7 +57,7 @@ func TestRedisModeLoadSurvivesClusterFailover(t *testing.T) {
 	servers := redismode.StartServers(t, 2, c.URL(), redismode.CreateDocumentedUser(t, c.Servers)...)
 	old := clusterMaster(t, c)
 	testMasterCrash(t, servers, old, 1, func() *redisd.Server {
-		must(t, c.Moved("k", old))
+		noError(t, c.Moved("k", old))
 		return clusterMaster(t, c)
 	})
 }
@@ -87,18 +87,18 @@ func TestRedisModeLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 	servers := redismode.StartServers(t, 2, c.URL(), redismode.CreateDocumentedUser(t, c.Servers)...)
 	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 2, Clients: 12, Retry: true})
 	l.AwaitGrants(100)
-	must(t, c.Reshard(nextMigration(t, c)))
+	noError(t, c.Reshard(nextMigration(t, c)))
 	l.AwaitGrants(100)
 
 	master := clusterMaster(t, c)
 	replica, err := c.Replica(master)
-	must(t, err)
+	noError(t, err)
 	// A replica takes over only the slots that it knows its master has.
 	testutil.Until(t, "the replica knows of the migration", func() bool {
 		_, err := replica.Do("GET", "k")
 		return err != nil && strings.HasSuffix(err.Error(), master.Addr)
 	})
-	must(t, c.Promote(replica))
+	noError(t, c.Promote(replica))
 	l.AwaitGrants(100)
 	l.Stop()
 	redismode.AwaitPermits(t, replica, l.Capacity, 0)
@@ -111,7 +111,7 @@ func TestRedisModeClusterFailoverThatLosesWritesIsDetected(t *testing.T) {
 	s := testserver.StartRedisMode(t, c.URL())
 	old := clusterMaster(t, c)
 	replica, err := c.Replica(old)
-	must(t, err)
+	noError(t, err)
 	client := s.Dial()
 	retry(client, "SEM.CREATE", "k", 1)
 	awaitReplication(t, old, 1)
@@ -138,7 +138,7 @@ func awaitReplication(t *testing.T, master *redisd.Server, replicas int) {
 func clusterMaster(t *testing.T, c *redisd.Cluster) *redisd.Server {
 	t.Helper()
 	master, err := c.Owner("k")
-	must(t, err)
+	noError(t, err)
 	return master
 }
 
@@ -146,7 +146,7 @@ func clusterMaster(t *testing.T, c *redisd.Cluster) *redisd.Server {
 func nextMigration(t *testing.T, c *redisd.Cluster) (int64, *redisd.Server) {
 	t.Helper()
 	slot, err := c.Slot("k")
-	must(t, err)
+	noError(t, err)
 	next := (slices.Index(c.Servers, clusterMaster(t, c)) + 1) % 3
 	return slot, c.Servers[next]
 }

@@ -84,7 +84,7 @@ func TestRedisModePipelineIsConsistentAfterLostReply(t *testing.T) {
 		g := c.Acquire("k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
 		p.BreakAfter(0, true)
 		got, err := c.Pipeline([]any{"SEM.RENEW", "k", "a"}, []any{"SEM.CHECK", "k", "a", g.Token}, []any{"SEM.RELEASE", "k", "a"})
-		must(t, err)
+		noError(t, err)
 		if lease, _ := got[0].(int64); lease <= 0 || got[1] != int64(1) || got[2] != int64(1) {
 			t.Errorf("RENEW, CHECK, RELEASE: got %v, want a lease, 1, 1", got)
 		}
@@ -119,7 +119,7 @@ func TestRedisModeUncertainAcquireCanBeRetriedAtAnotherServer(t *testing.T) {
 func startProxy(t *testing.T, r *redisd.Server) (*proxy.Proxy, string) {
 	t.Helper()
 	p, err := proxy.Start(r.Addr)
-	must(t, err)
+	noError(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p, "redis://" + p.Addr
 }

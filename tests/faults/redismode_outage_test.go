@@ -32,7 +32,7 @@ func TestRedisModeRequestsFailWhileRedisIsDown(t *testing.T) {
 	})
 	lock.holder.Want("PONG", "PING")
 
-	must(t, r.Start())
+	noError(t, r.Start())
 	awaitInfo(lock.holder, "server", ready)
 	lock.handOver()
 	wantError(lock.holder, "NOSEM", "SEM.INFO", "other")
@@ -74,7 +74,7 @@ func TestRedisModeWaitEndsWhileRedisIsDown(t *testing.T) {
 		return time.Since(start)
 	})
 
-	must(t, r.Start())
+	noError(t, r.Start())
 	lock.handOver()
 	redismode.AwaitPermits(t, r, 1, 0)
 }
@@ -86,7 +86,7 @@ func TestRedisModeServerReconnectsWithinASecond(t *testing.T) {
 	testutil.Within(t, time.Second, func() time.Duration {
 		r.Kill()
 		awaitInfo(lock.holder, "server", "semserver_ready:0")
-		must(t, r.Start())
+		noError(t, r.Start())
 		start := time.Now()
 		retry(lock.holder, "SEM.CHECK", "k", "a", lock.token)
 		return time.Since(start)
@@ -105,7 +105,7 @@ func TestRedisModeRetryResolvesRequestsToPausedRedis(t *testing.T) {
 	acquire := []any{"SEM.ACQUIRE", "other", "HOLDER", "x", "LEASE", forever}
 	release := []any{"SEM.RELEASE", "k", "a", "TOKEN", lock.token}
 
-	must(t, r.Pause())
+	noError(t, r.Pause())
 	c.MustSend(acquire...)
 	if got := lock.holder.MustDo(release...); !redismode.Unavailable(got) {
 		t.Errorf("release: got %v, want CLUSTERDOWN or UNCERTAIN", got)
@@ -113,12 +113,12 @@ func TestRedisModeRetryResolvesRequestsToPausedRedis(t *testing.T) {
 	if got := c.MustReceive(); !resptest.IsError(got, "CLUSTERDOWN") && !strings.HasPrefix(fmt.Sprint(got), "UNCERTAIN holder x") {
 		t.Errorf("acquire: got %v, want CLUSTERDOWN or UNCERTAIN holder x", got)
 	}
-	must(t, r.Resume())
+	noError(t, r.Resume())
 
 	_, err := resptest.AsGrant(retry(c, acquire...))
-	must(t, err)
+	noError(t, err)
 	c.Want(1, "SEM.RELEASE", "other", "x")
-	must(t, c.CheckUsage("other", 0, 1, 0))
+	noError(t, c.CheckUsage("other", 0, 1, 0))
 	retry(lock.holder, release...)
 	lock.waiter.Granted()
 	lock.waiter.Want(1, "SEM.RELEASE", "k", "b")
@@ -134,7 +134,7 @@ func TestRedisModeLoadSurvivesRedisRestarts(t *testing.T) {
 	for _, downtime := range []time.Duration{0, 500 * time.Millisecond, 500 * time.Millisecond} {
 		r.Kill()
 		time.Sleep(downtime)
-		must(t, r.Start())
+		noError(t, r.Start())
 		l.AwaitGrants(100)
 	}
 	l.Stop()

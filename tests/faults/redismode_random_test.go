@@ -31,11 +31,11 @@ func TestRedisModeRandomClientsUnderRedisFaults(t *testing.T) {
 			func() { r.MustDo(t, "CLIENT", "KILL", "TYPE", "normal") },
 			func() { r.MustDo(t, "CLIENT", "KILL", "TYPE", "pubsub") },
 			func() { r.MustDo(t, "CONFIG", "SET", "maxmemory", 1) },
-			func() { must(t, r.Pause()) },
+			func() { noError(t, r.Pause()) },
 		} {
 			fault()
 			time.Sleep(200 * time.Millisecond)
-			must(t, r.Resume())
+			noError(t, r.Resume())
 			r.MustDo(t, "CONFIG", "SET", "maxmemory", 0)
 		}
 		l.AwaitGrants(5)

@@ -119,7 +119,7 @@ func TestRedisModeOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
 	}
 	c.Want(forever, "SEM.RENEW", "other", "x")
 	c.Want(1, "SEM.RELEASE", "other", "x")
-	must(t, c.CheckUsage("other", 0, 2, 0))
+	noError(t, c.CheckUsage("other", 0, 2, 0))
 
 	lock.handOver()
 	wantLogged(t, lock.server, "Redis is out of memory")

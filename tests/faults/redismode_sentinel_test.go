@@ -38,7 +38,7 @@ func TestRedisModeDocumentedFailoverLosesNothing(t *testing.T) {
 	l.AwaitGrants(100)
 	l.Stop()
 	master, err := s.Leader()
-	must(t, err)
+	noError(t, err)
 	if master == old {
 		t.Fatal("the master has not changed")
 	}
@@ -54,7 +54,7 @@ func TestRedisModeDocumentedFailoverLosesNothing(t *testing.T) {
 func runDocumentedFailover(t *testing.T, variables ...string) {
 	t.Helper()
 	doc, err := os.ReadFile("../../docs/guides/redis.md")
-	must(t, err)
+	noError(t, err)
 	_, section, _ := strings.Cut(string(doc), "## How do I fail over without exceeding the limit?")
 	_, script, found := strings.Cut(section, "```sh\n")
 	if !found {
@@ -87,7 +87,7 @@ func TestRedisModeOldSideOfPartitionStopsRenewing(t *testing.T) {
 	p.cutReplication()
 	a.Acquire("k", "HOLDER", "a", "LEASE", forever)
 	p.cutEverything()
-	must(t, s.Moved(s.Servers[0]))
+	noError(t, s.Moved(s.Servers[0]))
 	testutil.Await(t, func() error {
 		_, err := resptest.AsGrant(b.MustDo("SEM.ACQUIRE", "k", "HOLDER", "b", "LEASE", forever))
 		return err
@@ -200,11 +200,11 @@ func TestRedisModeMinReplicasStopsRenewalsWithoutSentinels(t *testing.T) {
 	c := s.Dial()
 	retry(c, "SEM.ACQUIRE", "k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
 
-	must(t, replica.Pause())
+	noError(t, replica.Pause())
 	awaitNotReady(c, "NOREPLICAS")
 	wantError(c, "CLUSTERDOWN", "SEM.RENEW", "k", "a")
 
-	must(t, replica.Resume())
+	noError(t, replica.Resume())
 	if got := retry(c, "SEM.RENEW", "k", "a"); got != int64(forever) {
 		t.Errorf("renewal after the partition: got %v, want %d", got, forever)
 	}

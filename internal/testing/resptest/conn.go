@@ -2,11 +2,9 @@ package resptest
 
 import (
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
@@ -112,15 +110,6 @@ func (c *Conn) Raw(n int, timeout time.Duration) (string, error) {
 	buf := make([]byte, n)
 	n, err := io.ReadFull(c.decoder.Reader(), buf)
 	return string(buf[:n]), err
-}
-
-// Silent reports whether nothing arrives within d.
-func (c *Conn) Silent(d time.Duration) bool {
-	if err := c.SetReadDeadline(time.Now().Add(d)); err != nil {
-		return false
-	}
-	_, err := c.decoder.Reader().Peek(1)
-	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 // Reset closes the connection with RST instead of FIN.
