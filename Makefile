@@ -124,7 +124,7 @@ test-console: build redis internal/httpapi/console/node_modules tests/e2e/consol
 
 .PHONY: test-proxy
 test-proxy: ## Test four "semctl proxy" with the official OpenAI client, a leader kill and a proxy kill
-	tests/e2e/testdata/openai/run $(ARGS)
+	tests/e2e/openai/run $(ARGS)
 
 .PHONY: test-litellm
 test-litellm: build ## Test the LiteLLM example with four proxies (ARGS='-k outage')

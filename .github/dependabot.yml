@@ -46,7 +46,7 @@ updates:
       - /examples/litellm/tests
       - /sdk/python
       - /tests/docs/testdata/python
-      - /tests/e2e/testdata/openai
+      - /tests/e2e/openai
       - /tests/clients/redis/python
       - /tests/clients/sdk/python
       - /tools/site

@@ -1,6 +1,6 @@
 //go:build openai
 
-// This test needs Python and the official OpenAI client. testdata/openai/run installs them, and runs it.
+// This test needs Python and the official OpenAI client. openai/run installs them, and runs it.
 
 package e2e
 
@@ -131,7 +131,7 @@ func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
 	front := startRelay(t, cluster.Addrs()...)
 
 	var replicas []*replica
-	args := []string{"testdata/openai/callers.py", upstream.URL}
+	args := []string{"openai/callers.py", upstream.URL}
 	for range 4 {
 		r := startReplica(t, front.Addr, upstream.URL,
 			"--sem", "llm", "--capacity", fmt.Sprint(capacity), "--group-header", "X-Tenant", "--lease", lease.String())
