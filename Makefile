@@ -12,7 +12,7 @@ LDFLAGS     := -s -w -X github.com/semserver/semserver/internal/version.release=
 export PATH := $(CURDIR)/.cache/bin:$(PATH)
 
 # RACE=1 turns on the race detector.
-GO_TEST := $(GO) test
+GO_TEST := $(GO) test -timeout 20m
 ifdef RACE
 GO_TEST := GORACE='suppressions=$(CURDIR)/tools/race-suppressions.txt' $(GO) test -race -timeout 20m
 endif
@@ -38,19 +38,20 @@ build: ## Build bin/semserver and bin/semctl
 
 ##@ Check a change
 
-PACKAGES = $(shell $(GO) list ./... | grep -v /semserver/tests/) ./tests/docs
+# Without their build tags and programs, the two packages in tests/ only check links, flags and generated pages.
+PACKAGES = $(shell $(GO) list ./... | grep -v /semserver/tests/) ./tests/docs ./tests/clients/redis
 
 # Most tests wait for timers or for other processes. So every suite runs more of them at once than there are cores.
 # A larger heap saves a third of the processor time of the random tests.
 .PHONY: test
-test: redis ## Test all packages, and check the links of the documentation (PKG=./fsm ARGS='-run Lease' RACE=1)
+test: redis ## Run the tests that are next to the code, and check the documentation (PKG=./fsm ARGS='-run Lease' RACE=1)
 	GOGC=400 $(GO_TEST) -p 4 -parallel 8 $(or $(PKG),$(PACKAGES)) $(ARGS)
 
 # The module in tests/docs/testdata is left out, because it compiles only with a block from a page.
 MODULE_FILES = $(shell find . \( -name '.?*' -o -name node_modules -o -name testdata \) -prune -o -name go.mod -print)
 
 .PHONY: lint
-lint: ## Lint every Go module, and check that generated code is current
+lint: ## Lint every Go module, and check go.mod and the generated codecs
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "These files need gofmt:"; echo "$$files"; exit 1; fi
 	@for module in $(sort $(dir $(MODULE_FILES))); do \
 	  echo "== $$module"; \
@@ -67,26 +68,27 @@ generate: ## Regenerate the codecs of the state machine and the reference pages
 	$(GO) generate ./fsm
 	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients/redis -run TestReference -update
 
-##@ Run the tests in one folder (ARGS='-run Restore' selects some)
+##@ Test with real processes
 
 .PHONY: test-e2e
-test-e2e: redis prometheus ## tests/e2e: real servers and semctl, as a user meets them (RACE=1)
+test-e2e: redis prometheus ## tests/e2e: servers and semctl, as a user meets them (ARGS='-run Restore' RACE=1)
 	@tools/install tmux
-	$(GO_TEST) -parallel 8 ./tests/e2e $(ARGS)
+	$(GO_TEST) ./tests/e2e $(ARGS)
 
 .PHONY: test-faults
-test-faults: redis ## tests/faults: crashes, partitions, failing disks and a failing Redis (RACE=1)
+test-faults: redis ## tests/faults: crashes, partitions, failing disks and Redis (ARGS='-run Disk' RACE=1)
 	$(GO_TEST) -parallel 4 ./tests/faults ./tests/faults/internal/... $(ARGS)
 
 .PHONY: test-clients
-test-clients: test-sdk test-redis-clients ## tests/clients: our libraries, and third-party Redis clients
+test-clients: ## tests/clients: our libraries, and third-party Redis clients
+	$(MAKE) test-sdk test-redis-clients ARGS=
 
 .PHONY: test-sdk
-test-sdk: redis ## tests/clients/sdk: only the contract of our libraries (DRIVERS=java,go MODES=one)
+test-sdk: redis ## tests/clients/sdk: only our libraries (DRIVERS=java,go MODES=one ARGS='-run Outage')
 	$(GO) -C tests/clients/sdk test -tags sdk -parallel 16 -timeout 30m $(ARGS)
 
 .PHONY: test-docs
-test-docs: build redis ## tests/docs: the commands and the code on every page
+test-docs: build redis ## tests/docs: the commands and the code on every page (ARGS='-run /migrate')
 	tests/docs/setup
 	$(GO) test -tags docs -count=1 -parallel 16 ./tests/docs $(ARGS)
 
@@ -100,7 +102,7 @@ test-deploy: build redis prometheus ## tests/deploy: the Helm chart, the compose
 test-java: build ## sdk/java: one library's own tests and lint (also test-python and test-typescript)
 	@tools/install javac mvn
 	@tools/install-pinned java21
-	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java -Djava21=java21 spotless:check test
+	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java -Djava21=java21 spotless:check test $(ARGS)
 
 ##@ More: other parts
 
@@ -199,8 +201,6 @@ bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine
 .PHONY: nightly
 nightly: ## Run the long fault, fuzz and release suites (about an hour)
 	$(MAKE) test PKG=./redisbackend/internal/script ARGS=-model-seeds=1000
-	$(MAKE) test-redis-clients ARGS=-all
-	$(MAKE) test-litellm
 	$(MAKE) chaos NODES=3
 	$(MAKE) chaos NODES=5
 	$(MAKE) crash-loop
@@ -211,6 +211,8 @@ nightly: ## Run the long fault, fuzz and release suites (about an hour)
 	$(MAKE) bench ARGS=-quick
 	$(MAKE) models SIZE=long
 	$(MAKE) track-record
+	$(MAKE) test-redis-clients ARGS=-all
+	$(MAKE) test-litellm
 	$(MAKE) test-release
 	$(MAKE) test-image
 

@@ -42,3 +42,13 @@ jobs:
         with: {persist-credentials: false}
       - uses: ./.github/actions/setup
       - run: .ci/run ${{ matrix.job }}
+
+  # The one check that a pull request requires. Without "always()" a failure would skip it, which GitHub counts as a pass.
+  passed:
+    needs: [test, others]
+    if: always()
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - if: needs.test.result != 'success' || needs.others.result != 'success'
+        run: exit 1
