@@ -8,6 +8,7 @@
 // through one address. In that shell, docker, kubectl, helm, systemctl and journalctl are stand-ins that call back
 // into the test. They know only the commands that the pages use.
 //
+//	helm_test.go             renders and validates the chart
 //	runbooks_test.go         the drills
 //	kubernetes_page_test.go  follows docs/operation/kubernetes.md in the same way
 //	compose_test.go          follows the part of docs/operation/install.md about Compose, with its stand-in for docker
