@@ -131,7 +131,7 @@ func newPartition(t *testing.T, s *redisd.Sentinels) *partition {
 // minorityFlags returns the flags that put a server on the side of the old master.
 func (p *partition) minorityFlags() []string {
 	file := filepath.Join(p.t.TempDir(), "password")
-	must(p.t, os.WriteFile(file, []byte("secret\n"), 0o600))
+	noError(p.t, os.WriteFile(file, []byte("secret\n"), 0o600))
 	return []string{
 		"--redis-username", "minority", "--redis-password-file", file,
 		"--redis-sentinel-username", "minority", "--redis-sentinel-password-file", file,
