@@ -117,3 +117,19 @@ func TestFloodOfOneKindOfEventIsLimitedAndHidesNoOther(t *testing.T) {
 		wantDropped("in the next period", 5)
 	})
 }
+
+func TestQuotaHoldsForNamesThatNeedEscaping(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var output strings.Builder
+		log := New(slog.New(slog.NewJSONHandler(&output, nil)), nil)
+
+		label := strings.Repeat("\x01", quotaBytes/64)
+		for range 20 {
+			log.Expired(semaphore.Expiry{Label: label})
+		}
+
+		if got := output.Len(); got < quotaBytes/2 || got > quotaBytes {
+			t.Errorf("the log has %d bytes, want nearly %d", got, quotaBytes)
+		}
+	})
+}

@@ -52,7 +52,20 @@ func lineSize(event slog.Record) int {
 	size := lineOverhead
 	for attr := range event.Attrs {
 		if attr.Value.Kind() == slog.KindString {
-			size += len(attr.Value.String())
+			size += escapedSize(attr.Value.String())
+		}
+	}
+	return size
+}
+
+// escapedSize returns the most that a text can take in the log. Names are binary, and JSON writes a byte as up to six.
+func escapedSize(text string) int {
+	size := 0
+	for i := range len(text) {
+		if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
+			size += len(`\u0001`)
+		} else {
+			size++
 		}
 	}
 	return size
