@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"os/exec"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestServerGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
@@ -90,4 +93,29 @@ func TestServerRestartAfterSIGINTKeepsQueuePositions(t *testing.T) {
 	}
 	admin.AwaitReconnects("pool")
 	admin.AwaitQueue("pool", names...)
+}
+
+func TestServerOutlivesTheReaderOfItsLog(t *testing.T) {
+	t.Parallel()
+	reader, stderr, err := os.Pipe()
+	noError(t, err)
+	defer stderr.Close()
+	reader.Close()
+
+	addr := testserver.FreeAddr(t)
+	cmd := exec.CommandContext(t.Context(), testserver.Build(t, "cmd/semserver"),
+		"--listen", addr, "--http", testserver.FreeAddr(t), "--data-dir", t.TempDir())
+	cmd.Stderr = stderr
+	noError(t, cmd.Start())
+	testutil.Await(t, func() error {
+		c, err := resptest.Dial(addr)
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	})
+
+	// The server writes all its lines before it exits, so a write has failed by then.
+	noError(t, cmd.Process.Signal(syscall.SIGTERM))
+	noError(t, cmd.Wait())
 }
