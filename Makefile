@@ -39,7 +39,7 @@ build: ## Build bin/semserver and bin/semctl
 ##@ Check a change
 
 # Without their build tags and programs, the two packages in tests/ only check links, flags and generated pages.
-PACKAGES = $(shell $(GO) list ./... | grep -v /semserver/tests/) ./tests/docs ./tests/clients/redis
+PACKAGES = $$($(GO) list ./... | grep -v /semserver/tests/) ./tests/docs ./tests/clients/redis
 
 # Most tests wait for timers or for other processes. So every suite runs more of them at once than there are cores.
 # A larger heap saves a third of the processor time of the random tests.
