@@ -39,7 +39,8 @@ build: ## Build bin/semserver and bin/semctl
 ##@ Check a change
 
 # Without their build tags and programs, the two packages in tests/ only check links, flags and generated pages.
-PACKAGES = $$($(GO) list ./... | grep -v /semserver/tests/) ./tests/docs ./tests/clients/redis
+# EXCEPT is a pattern of packages to leave out.
+PACKAGES = $$($(GO) list ./... | grep -vE '/semserver/tests/$(if $(EXCEPT),|$(EXCEPT))') ./tests/docs ./tests/clients/redis
 
 # Most tests wait for timers or for other processes. So every suite runs more of them at once than there are cores.
 # A larger heap saves a third of the processor time of the random tests.
@@ -206,6 +207,7 @@ nightly: ## Run the long fault, fuzz and release suites (about an hour)
 	$(MAKE) crash-loop
 	$(MAKE) fencing FOR=5m
 	$(MAKE) noisy
+	$(MAKE) test-sdk
 	$(MAKE) test-sdk MODES=frozen,cutoff,killed
 	$(MAKE) fuzz
 	$(MAKE) bench ARGS=-quick

@@ -25,6 +25,8 @@
 //	cutoff    The node cannot reach its peers.
 //	killed    The node is gone.
 //
+// The three tests with thousands of waiters run one driver at a time. Pull requests skip them with -short.
+//
 // # Commands
 //
 // A driver reads lines of the form "VERB ID key=value ..." from standard input. Values contain no spaces, times are

@@ -98,6 +98,10 @@ func run(t *testing.T, s setup, test func(*fixture)) {
 // runAlone is like run, but no other test runs meanwhile. It is for a test that measures a time, or that needs enough
 // CPU time to make others miss their renewals.
 func runAlone(t *testing.T, s setup, test func(*fixture)) {
+	if s.serial && testing.Short() {
+		t.Skip("needs the whole machine for each driver")
+	}
+
 	for mode := range strings.FieldsSeq(s.modes) {
 		if !slices.Contains(modes, mode) {
 			continue
