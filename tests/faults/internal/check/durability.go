@@ -95,13 +95,21 @@ func (c *checker) grantsAfterNull() []Violation {
 	last := map[string]history.Op{} // latest acquire by holder
 	var found []Violation
 	for _, o := range c.ops {
-		before, ok := last[o.Holder]
-		if o.Kind == history.Release && o.Token == 0 && o.Result.Outcome == history.Done && o.Result.Number == 1 && ok &&
-			before.Result.Outcome != history.Done && !c.mayHold(o.Holder, o.Call, o.Return) {
-			found = append(found, c.violation("replies", "a failed acquire holds a permit", before, o))
-		}
 		if o.Kind == history.Acquire {
 			last[o.Holder] = o
+			continue
+		}
+
+		freesPermit := o.Kind == history.Release && o.Token == 0 && o.Result.Outcome == history.Done && o.Result.Number == 1
+		before, ok := last[o.Holder]
+		if !freesPermit || !ok || before.Result.Outcome == history.Done {
+			continue
+		}
+
+		// A failed retry or takeover leaves the holder with its earlier grant.
+		hadGrant := slices.ContainsFunc(c.byHolder[o.Holder], func(g *grant) bool { return g.ack.Return <= before.Call })
+		if !hadGrant && !c.mayHold(o.Holder, o.Call, o.Return) {
+			found = append(found, c.violation("replies", "a failed acquire holds a permit", before, o))
 		}
 	}
 	return found
