@@ -55,7 +55,7 @@ def fetch(port, path, method="GET"):
 
 
 def run_replica(config, port, semserver_port):
-    from litellm import run_server
+    from litellm import run_server  # noqa: PLC0415 (only the replicas load LiteLLM)
 
     faulthandler.enable(2)
     gc.freeze()  # Garbage collection would copy the memory that the replicas share.
