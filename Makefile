@@ -200,7 +200,7 @@ bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine
 	.cache/bench/bench $(ARGS)
 
 .PHONY: nightly
-nightly: ## Run the long fault, fuzz and release suites (about an hour)
+nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
 	$(MAKE) test PKG=./redisbackend/internal/script ARGS=-model-seeds=1000
 	$(MAKE) chaos NODES=3
 	$(MAKE) chaos NODES=5
