@@ -21,10 +21,21 @@ func serverCommands() []*command {
 		}},
 		{name: "time", flags: flagFast, handle: handleTime, summary: "Returns the server's time."},
 		{name: "role", flags: flagFast | flagAdmin, handle: always(array{"master", 0, array{}}), summary: "Returns master on every node."},
-		{name: "get", usage: "key", flags: flagReadonly | flagFast, handle: always(nil),
-			summary: "Returns null. StackExchange.Redis sends it when it connects."},
+		{name: "get", usage: "key", flags: flagReadonly | flagFast, handle: handleGet,
+			summary: "Returns null for the key that StackExchange.Redis reads when it connects, and fails for all others."},
 		clusterCommand(),
 	}
+}
+
+// tieBreakerKey is the key that StackExchange.Redis reads when it connects, to choose among several masters.
+const tieBreakerKey = "__Booksleeve_TieBreak"
+
+// handleGet fails for other keys. To an application that has connected by mistake, null would look like a cache miss.
+func handleGet(_ *conn, args []string) (any, error) {
+	if args[0] != tieBreakerKey {
+		return nil, errUnknownCommand([][]byte{[]byte("GET"), []byte(args[0])})
+	}
+	return nil, nil
 }
 
 func handleConfigGet(c *conn, args []string) (any, error) {

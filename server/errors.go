@@ -60,6 +60,8 @@ func errSubscriberMode(command string) error {
 	return errorf("Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", command)
 }
 
+// errUnknownCommand starts with Redis's wording, which client libraries match on. The rest is for a user who takes
+// this server for Redis.
 func errUnknownCommand(args [][]byte) error {
 	quoted := ""
 	for _, arg := range args[1:] {
@@ -67,7 +69,8 @@ func errUnknownCommand(args [][]byte) error {
 			quoted += "'" + truncate(arg[:min(len(arg), room)]) + "' "
 		}
 	}
-	return errorf("unknown command '%s', with args beginning with: %s", truncate(args[0]), quoted)
+	const hint = "this is semserver, which has semaphores and none of Redis's data types; see SEM.HELP"
+	return errorf("unknown command '%s', with args beginning with: %s(%s)", truncate(args[0]), quoted, hint)
 }
 
 // maxQuotedBytes limits how much of a client's input an error repeats.
