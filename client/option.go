@@ -31,7 +31,6 @@ func Cost(n int64) Option { return func(r *request) { r.cost = &n } }
 // Wait limits the time in the queue. After d, Acquire returns ErrNoPermit. Wait(0) tries once.
 // By default, Acquire waits until its context ends.
 //
-// d may exceed the server's --max-wait: the client then repeats the request, which keeps its position.
 // If no server is reachable, Acquire can take up to Config.RetryTimeout longer than d.
 func Wait(d time.Duration) Option { return func(r *request) { r.timeout = d } }
 

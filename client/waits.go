@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -32,15 +31,13 @@ type wait struct {
 	outcome  chan outcome  // has capacity 1
 
 	// The remaining fields are guarded by waits.mu until the outcome is delivered.
-	order       uint64        // arrival number, from 1; kept if the wait is added again
-	tag         string        // identifies the open attempt; empty unless the wait is in waits.sent
-	sentAt      time.Duration // when the latest attempt was sent
-	shortenedTo time.Duration // the server's --max-wait if the latest attempt asked for more, or 0
-	extendTimer *time.Timer   // replaces a shortened attempt before it times out; may be nil
-	retries     retries       // failures since the server last queued the request
-	failOpenAt  time.Duration // the end of FailOpenDelay once the retries are exhausted, and otherwise 0
-	unresolved  int           // attempts whose result we never saw; the server may have queued or granted them
-	superseded  int           // SUPERSEDED replies that settle has attributed to unresolved attempts
+	order      uint64        // arrival number, from 1; kept if the wait is added again
+	tag        string        // identifies the open attempt; empty unless the wait is in waits.sent
+	sentAt     time.Duration // when the latest attempt was sent
+	retries    retries       // failures since the server last queued the request
+	failOpenAt time.Duration // the end of FailOpenDelay once the retries are exhausted, and otherwise 0
+	unresolved int           // attempts whose result we never saw; the server may have queued or granted them
+	superseded int           // SUPERSEDED replies that settle has attributed to unresolved attempts
 
 	queued    bool // the server has replied WAITING to an attempt
 	heapIndex int  // position in waits.unsent; stale while the wait is elsewhere
@@ -179,18 +176,17 @@ func (ws *waits) flush() {
 		tag := strconv.FormatUint(ws.lastTag, 10)
 		w.tag = tag
 		w.sentAt = ws.limit.now()
-		w.shortenedTo = 0
 		ws.sent[tag] = w
 		ws.unanswered++
 
 		timeout := min(max(0, w.deadline-w.sentAt), semaphore.MaxDuration)
-		onReply := func(reply any) { ws.onReply(tag, timeout, reply) }
+		onReply := func(reply any) { ws.onReply(tag, reply) }
 		ws.conn.send(&call{args: w.args(timeout, tag), class: immediate, onReply: onReply})
 	}
 }
 
-// onReply handles the reply to an attempt that asked to wait for timeout.
-func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
+// onReply handles the reply to an attempt.
+func (ws *waits) onReply(tag string, reply any) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.unanswered--
@@ -200,8 +196,7 @@ func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
 	if w == nil {
 		return // a faulty server has sent the result before the reply
 	}
-	allowed, queued := parseWaiting(reply)
-	if !queued {
+	if reply != resp.Simple("WAITING") {
 		ws.settle(w, reply)
 		return
 	}
@@ -209,24 +204,6 @@ func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
 	ws.conn.setPolling(true)
 	w.queued = true
 	w.resetRetries()
-	if 0 < allowed && allowed < timeout {
-		// The server has shortened the wait to its --max-wait. A request that times out loses its position in
-		// the queue, so replace the attempt with a new one after half of that time.
-		w.shortenedTo = allowed
-		w.extendTimer = time.AfterFunc(allowed/2, func() { ws.extend(tag) })
-	}
-}
-
-// parseWaiting parses the status "WAITING ms". It returns how long the server lets the request wait, and whether
-// the reply was that status.
-func parseWaiting(reply any) (time.Duration, bool) {
-	status, _ := reply.(resp.Simple)
-	text, ok := strings.CutPrefix(string(status), "WAITING ")
-	if !ok {
-		return 0, false
-	}
-	ms, err := strconv.ParseInt(text, 10, 64)
-	return time.Duration(ms) * time.Millisecond, err == nil
 }
 
 // onPoll handles a reply to SEM.POLL.
@@ -278,41 +255,13 @@ func (ws *waits) settle(w *wait, reply any) {
 		return
 	}
 
-	// The server's --max-wait has ended the attempt, but the caller wanted to wait longer. That happens only if
-	// this process was paused and did not call extend in time.
-	missedExtension := w.shortenedTo > 0 && ws.limit.now()-w.sentAt >= w.shortenedTo
-	if isRefusal(reply) && missedExtension {
-		ws.resend(w)
-		return
-	}
-
 	w.outcome <- outcome{reply: reply, queued: w.queued}
-}
-
-// extend replaces an attempt that the server has shortened to its --max-wait. The new attempt has the same
-// holder ID, so it takes over the position in the queue.
-func (ws *waits) extend(tag string) {
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	w := ws.sent[tag]
-	if w == nil || w.withdrawn {
-		return
-	}
-
-	ws.closeAttempt(w)
-	w.unresolved++ // the server may grant the old attempt before the new one arrives
-	ws.resend(w)
-	ws.flush()
 }
 
 // closeAttempt forgets the open attempt of w, so that a later result for it is ignored.
 func (ws *waits) closeAttempt(w *wait) {
 	delete(ws.sent, w.tag)
 	w.tag = ""
-	if w.extendTimer != nil {
-		w.extendTimer.Stop()
-		w.extendTimer = nil
-	}
 }
 
 // resend queues another attempt, ahead of all waits that arrived later.

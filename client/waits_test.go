@@ -14,28 +14,6 @@ import (
 	"github.com/semserver/semserver/semservertest"
 )
 
-func TestWaitBeyondMaxWaitKeepsPosition(t *testing.T) {
-	const limit = 3 * time.Second
-	f := setup(t, semservertest.MaxWait(limit))
-	p := acquire(t, f.direct)
-	first := start(t.Context(), t, f.direct, Wait(Forever), Holder("h"), Exclusive())
-	f.await("waiters", 1)
-	second := start(t.Context(), t, f.direct, Wait(3*time.Hour))
-	f.await("waiters", 2)
-
-	testutil.Until(t, "the wait exceeds --max-wait", func() bool { return f.head().Waited > limit+100*time.Millisecond })
-
-	p.Release()
-	first(nil).Release()
-	second(nil)
-}
-
-func TestAcquireTriesOnceIfServerForbidsWaiting(t *testing.T) {
-	f := setup(t, semservertest.MaxWait(0))
-	acquire(t, f.direct)
-	start(t.Context(), t, f.direct)(ErrNoPermit)
-}
-
 func TestCancelEndsUnlimitedWait(t *testing.T) {
 	f := setup(t)
 	acquire(t, f.direct)
@@ -141,7 +119,7 @@ func TestWaiterLeavesServerWithoutLeader(t *testing.T) {
 	acquire(t, f.direct)
 	isolated := testutil.Serve(t, func(args []string) string {
 		if args[0] == "SEM.ACQUIRE" {
-			return "+WAITING 3600000\r\n"
+			return "+WAITING\r\n"
 		}
 		time.Sleep(10 * time.Millisecond)
 		return "*2\r\n:1\r\n*0\r\n"
@@ -259,27 +237,8 @@ func TestResultBeforeItsReplyIsTolerated(t *testing.T) {
 		server.received()
 
 		ws.onPoll([]any{int64(0), []any{[]any{"1", nil}}})
-		server.reply("+WAITING 1000\r\n")
+		server.reply("+WAITING\r\n")
 
 		wantEqual(t, "unanswered", ws.unanswered, 0)
-	})
-}
-
-func TestWaitGoesOnAfterPauseBeyondMaxWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ws, server := connectToPeer(t)
-		r, err := newRequest("s", nil)
-		wantErr(t, err, nil)
-		w := newWait(r, 0)
-		ws.add(w)
-		server.received()
-		server.reply("+WAITING 1000\r\n")
-
-		// The clock jumps, and the timeout arrives before the timer that extends the wait has fired.
-		ws.limit.now = func() time.Duration { return time.Second }
-		ws.onPoll([]any{int64(0), []any{[]any{"1", nil}}})
-
-		wantEqual(t, "outcomes", len(w.outcome), 0)
-		wantEqual(t, "the request is sent again", strings.Contains(fmt.Sprint(server.received()), "ASYNC 2"), true)
 	})
 }

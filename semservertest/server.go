@@ -19,14 +19,6 @@ type Option struct {
 	apply func(*server.Config) error
 }
 
-// MaxWait sets the longest time that one request may wait in a queue. The default is an hour.
-func MaxWait(d time.Duration) Option {
-	return Option{func(config *server.Config) error {
-		config.MaxWait = d
-		return nil
-	}}
-}
-
 // DefaultLease sets the lease of a permit if neither the request nor the semaphore has one.
 // The default is 30 seconds.
 func DefaultLease(d time.Duration) Option {

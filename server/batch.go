@@ -2,7 +2,6 @@ package server
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -112,8 +111,7 @@ func (c *conn) answer(call *call, reply semaphore.Reply) {
 
 	// The status is WAITING rather than QUEUED, because the Java client Lettuce treats QUEUED as the reply to a
 	// command inside MULTI.
-	limit := call.request.(semaphore.Acquire).Wait
-	c.out.value(status("WAITING " + strconv.FormatInt(limit.Milliseconds(), 10)))
+	c.out.value(status("WAITING"))
 }
 
 // callBackend passes the requests of calls to do, and returns a reply for each call that has a request.

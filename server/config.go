@@ -14,8 +14,10 @@ import (
 type Config struct {
 	// Limits are enforced and validated by the backend. The server only reports them in INFO.
 	Limits semaphore.Limits
-	// MaxWait and MaxLease are the longest WAIT and LEASE that a client may request.
-	MaxWait, MaxLease time.Duration
+	// MaxWait is the longest WAIT that may block a connection. It does not apply with ASYNC.
+	MaxWait time.Duration
+	// MaxLease is the longest LEASE that a client may request.
+	MaxLease time.Duration
 	// RejectPersist makes MaxLease apply to every grant, by rejecting PERSIST.
 	RejectPersist bool
 	// Templates give their settings to the semaphores that SEM.ACQUIRE creates. The first matching rule applies.

@@ -71,15 +71,13 @@ func parseAcquire(p *parser) semaphore.Request {
 	return r
 }
 
-// parseWait parses the value of WAIT. With ASYNC, a value above --max-wait is lowered, and the WAITING reply tells
-// the client the new value. Without ASYNC, such a value is an error. The client could not learn that its wait was
-// shortened, and would believe that the full time had passed.
+// parseWait parses the value of WAIT. --max-wait limits how long a request can block its connection, so it does not
+// apply with ASYNC.
 func parseWait(p *parser, arg []byte, async bool) time.Duration {
-	limit := p.server.cfg.MaxWait
 	if async {
-		return min(limit, p.parseDuration(arg, "WAIT", 0, semaphore.MaxDuration, ""))
+		return p.parseDuration(arg, "WAIT", 0, semaphore.MaxDuration, "")
 	}
-	return p.parseDuration(arg, "WAIT", 0, limit, ", the server's --max-wait")
+	return p.parseDuration(arg, "WAIT", 0, p.server.cfg.MaxWait, ", the server's --max-wait")
 }
 
 // parsePoll returns no request, because SEM.POLL does not use the backend.

@@ -182,7 +182,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line string) {
 		got, _ := parseOn(c, strings.Split(line, " ")...)
 		r, ok := got.request.(semaphore.Acquire)
-		if ok && (r.Key == "" || r.Holder == "" || r.Permits < 1 || r.Wait < 0 || r.Wait > cfg.MaxWait ||
+		if ok && (r.Key == "" || r.Holder == "" || r.Permits < 1 || r.Wait < 0 || r.Wait > cfg.MaxWait && !r.Async ||
 			r.Lease < semaphore.Persist || r.Lease > cfg.MaxLease) {
 			t.Fatalf("accepted %+v", r)
 		}

@@ -46,8 +46,8 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 	_, users := withUsers(t, threeUsers)
 	inBubble(t, func(t *testing.T, r *testServer) {
 		app := r.pipe(t).send("AUTH app sesame").want("+OK\r\n")
-		app.send(wait).want("+WAITING 1000\r\n")
-		app.send(wait).want("+WAITING 1000\r\n")
+		app.send(wait).want("+WAITING\r\n")
+		app.send(wait).want("+WAITING\r\n")
 		app.send(wait).want("-" + full + "\r\n")
 
 		// A request that finds a free permit needs no place in the queue.
@@ -61,8 +61,8 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 
 		r.fake.endLastWait("k", semaphore.Reply{})
 		app.do("SEM.POLL 0")
-		app.send(wait).want("+WAITING 1000\r\n")
-		r.pipe(t).send(wait).want("+WAITING 1000\r\n")
+		app.send(wait).want("+WAITING\r\n")
+		r.pipe(t).send(wait).want("+WAITING\r\n")
 	}, users, withSmallLimits)
 }
 
@@ -71,7 +71,7 @@ func TestTheOnlyUserHasNoShare(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *testServer) {
 		for range 10 {
 			c := r.pipe(t).send("AUTH app sesame").want("+OK\r\n")
-			c.send("SEM.ACQUIRE k CAPACITY 0 WAIT 1000 ASYNC tag").want("+WAITING 1000\r\n")
+			c.send("SEM.ACQUIRE k CAPACITY 0 WAIT 1000 ASYNC tag").want("+WAITING\r\n")
 		}
 	}, users, withSmallLimits)
 }

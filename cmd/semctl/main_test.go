@@ -74,11 +74,10 @@ func connections(ts *testscript.TestScript, _ bool, _ []string) {
 func newServer(t *testing.T) func(*testscript.TestScript, bool, []string) {
 	return func(ts *testscript.TestScript, _ bool, args []string) {
 		flags := flag.NewFlagSet("server", flag.ContinueOnError)
-		maxWait := flags.Duration("max-wait", time.Hour, "")
 		aclFile := flags.String("acl-file", "", "")
 		ts.Check(flags.Parse(args))
 
-		options := []semservertest.Option{semservertest.MaxWait(*maxWait)}
+		var options []semservertest.Option
 		if *aclFile != "" {
 			options = append(options, semservertest.ACLFile(ts.MkAbs(*aclFile)))
 		}

@@ -96,7 +96,7 @@ func (c *config) semaphoreFlags() *pflag.FlagSet {
 	f.Var(duration(&s.Limits.DefaultLease), "default-lease", "Lease duration if neither the request nor the semaphore sets one")
 	f.Var(duration(&s.Limits.DefaultIdle), "default-idle", "How long to keep an unused semaphore that SEM.ACQUIRE created")
 	f.Var(duration(&s.MaxLease), "max-lease", "Longest LEASE that a client may request; setting it also rejects PERSIST")
-	f.Var(duration(&s.MaxWait), "max-wait", "Longest WAIT that a client may request")
+	f.Var(duration(&s.MaxWait), "max-wait", "Longest WAIT that may block a connection. ASYNC waits have no limit")
 	f.Var(integer(&s.Limits.MaxWaiters), "max-waiters", "Maximum number of waiters per semaphore")
 	f.Var(integer(&s.Limits.MaxWaitersAll), "max-waiters-all", "Maximum number of waiters in total")
 	f.Var(integer(&s.Limits.MaxSemaphores), "max-semaphores", "Maximum number of semaphores")

@@ -8,7 +8,6 @@ import { type Command, ErrorReply, type Reply } from "./resp.js";
 /** Limits the unanswered acquires, so that a flood of them cannot delay a renewal. */
 const WINDOW = 128;
 const POLL: Command = ["SEM.POLL", 1000];
-const WAITING = "WAITING ";
 /** The longest WAIT that the server accepts is 100 years. */
 const MAX_WAIT_MS = 99 * 365 * 24 * 3600 * 1000;
 
@@ -29,10 +28,8 @@ interface Attempt {
   readonly tag: string;
   readonly wait: Wait;
   readonly sentAt: number;
-  /** The WAIT that was sent, or the lower one that the server has confirmed. */
-  waitMs: number;
-  /** Set if the server has lowered the WAIT. It sends the next attempt. */
-  extension?: NodeJS.Timeout;
+  /** The WAIT that was sent. */
+  readonly waitMs: number;
 }
 
 /** A request for a permit. All its attempts name the same holder, so they share one position and one grant. */
@@ -142,8 +139,7 @@ export class Waits {
       this.#unansweredAcquires--;
       if (this.#queue.size > 0) this.#failover.requestWrite();
 
-      // The only status is "WAITING ms".
-      if (typeof reply === "string") this.#onWaiting(tag, Number(reply.slice(WAITING.length)));
+      if (reply === "WAITING") this.#onWaiting();
       else this.#onResult(connection, tag, reply);
     });
   }
@@ -167,19 +163,9 @@ export class Waits {
     });
   }
 
-  #onWaiting(tag: string, confirmedMs: number): void {
+  #onWaiting(): void {
     this.#unfetchedResults++;
     this.#failover.requestWrite();
-
-    const attempt = this.#attempts.get(tag);
-    if (!attempt || confirmedMs >= attempt.waitMs) return;
-
-    // The server has lowered the wait to its --max-wait. A new attempt before that runs out takes over the position.
-    attempt.waitMs = confirmedMs;
-    attempt.extension = startTimer(confirmedMs / 2, () => {
-      this.#abandonAttempt(attempt.wait);
-      this.#enqueue(attempt.wait);
-    });
   }
 
   #onResult(connection: Connection, tag: string, reply: Reply): void {
@@ -196,13 +182,6 @@ export class Waits {
 
     // The tolerance covers the drift between the two clocks.
     const early = performance.now() - sentAt < waitMs * 0.99 - 50;
-    const noPermit = reply === null || typeof reply === "number";
-    const lowered = attempt.extension !== undefined;
-    if (noPermit && lowered && !early) {
-      // Only the lowered wait has run out, because this process was too slow to extend it.
-      this.#enqueue(wait);
-      return;
-    }
 
     const granted = Array.isArray(reply);
     if (granted) wait.needsCleanup = true; // until a permit takes over the grant
@@ -246,7 +225,6 @@ export class Waits {
   }
 
   #endAttempt(attempt: Attempt): void {
-    clearTimeout(attempt.extension);
     this.#attempts.delete(attempt.tag);
     attempt.wait.attempt = undefined;
   }

@@ -21,7 +21,7 @@ export async function startServer() {
   await once(listener.close(), "close");
 
   const dir = await mkdtemp(join(tmpdir(), "semserver-"));
-  const flags = [`--listen=${address}`, `--data-dir=${dir}`, "--http=", "--max-wait=9000h", "--max-lease=9000h"];
+  const flags = [`--listen=${address}`, `--data-dir=${dir}`, "--http=", "--max-lease=9000h"];
   const child = spawn(process.env.SEMSERVER_BIN ?? "../../bin/semserver", flags, { stdio: "ignore" });
   const admin = new Redis(address, { retryStrategy: () => 20 }).on("error", () => {});
   await until(() => admin.call("SEM.PING").catch(() => false));

@@ -45,22 +45,12 @@ func TestWaitInOrder(t *testing.T) {
 	})
 }
 
-func TestWaitBeyondMaxWaitKeepsPosition(t *testing.T) {
-	run(t, allModes.with("--max-wait", "4s"), func(f *fixture) {
+func TestMaxWaitDoesNotApply(t *testing.T) {
+	run(t, allModes.with("--max-wait", "0s"), func(f *fixture) {
 		c := f.client()
 		holder := c.hold("s", "capacity=1")
 		waiter := f.enqueue(c, "s")
 
-		start := time.Now()
-		c.start("s", "wait=5000").want("NoPermit")
-		if waited := time.Since(start); waited < 4900*time.Millisecond {
-			f.Errorf("gave up after %v, want 5s", waited)
-		}
-
-		// A request that rejoins the queue starts to count again.
-		if got := f.info("s", "oldest_wait_ms"); got < 4500 {
-			f.Errorf("the first waiter has waited for %d ms, want its whole time", got)
-		}
 		holder.finish()
 		waiter.wantPermit().finish()
 	})

@@ -106,7 +106,7 @@ class Acquisition:
                 message = f"the wait for {request.name!r} was canceled on the server"
                 raise NoPermitError(message, retry_after=retry_after)
 
-            # There can be time left if the grant had expired, or if the process slept through a lowered WAIT.
+            # There can be time left if the grant had expired.
             if now() >= request.deadline:
                 message = f"no permit of {request.name!r} was granted within {self._plan.wait} s"
                 if retry_after is not None:

@@ -34,10 +34,9 @@ class Request:
     answer: asyncio.Future[Any] = field(init=False)
 
     sent_at: float = 0  # before the latest attempt
-    wait_ms: int = 0  # of the latest attempt, as the server has lowered it
+    wait_ms: int = 0  # of the latest attempt
     unrefused_attempts: int = 0  # each may have left a grant or a queue position on the server
     failing_since: float | None = None  # the first failure since the server last queued or answered the request
-    refresh: asyncio.TimerHandle | None = None  # sends it again before a lowered WAIT runs out
 
 
 class Waits:
@@ -102,24 +101,12 @@ class Waits:
 
     def _on_acquire_reply(self, connection: Connection, tag: str, reply: Any) -> None:
         self._unanswered_acquires -= 1
-        if isinstance(reply, str):  # the only status is "WAITING ms"
-            self._on_waiting(tag, wait_ms=int(reply.removeprefix("WAITING ")))
+        if isinstance(reply, str):  # the only status is WAITING
+            self._unfetched += 1
+            self._sent[tag].failing_since = None
         else:
             self._on_result(connection, tag, reply)
         self._write_if_needed(connection)
-
-    def _on_waiting(self, tag: str, wait_ms: int) -> None:
-        self._unfetched += 1
-        request = self._sent[tag]
-        request.failing_since = None
-
-        # The server has lowered the wait to its --max-wait. A newer attempt takes over the position in the queue.
-        if wait_ms < request.wait_ms:
-            request.wait_ms = wait_ms
-            request.refresh = asyncio.get_running_loop().call_later(wait_ms / 1000 / 2, self._refresh, tag)
-
-    def _refresh(self, tag: str) -> None:
-        self._enqueue(self._take(tag))
 
     def _on_poll_reply(self, connection: Connection, reply: Any) -> None:
         self._unanswered_polls -= 1
@@ -130,8 +117,6 @@ class Waits:
         left, results = reply
         self._unfetched = left
         for tag, result in results:
-            if tag not in self._sent:  # a newer attempt has replaced it
-                continue
             is_error = isinstance(result, str)
             self._on_result(connection, tag, ErrorReply(result) if is_error else result)
         self._write_if_needed(connection)
@@ -143,7 +128,7 @@ class Waits:
             connection.write_soon()
 
     def _on_result(self, connection: Connection, tag: str, result: Any) -> None:
-        request = self._take(tag)
+        request = self._sent.pop(tag)
         if request.answer.done():
             return
 
@@ -161,14 +146,6 @@ class Waits:
             request.answer.set_result(result)
         else:
             request.answer.set_exception(error)
-
-    def _take(self, tag: str) -> Request:
-        """End an attempt, so that its result is ignored, and return its request."""
-        request = self._sent.pop(tag)
-        if request.refresh is not None:
-            request.refresh.cancel()
-            request.refresh = None
-        return request
 
     def _delay(self, request: Request, error: SemserverError) -> None:
         """Retry a request after a short time, together with the others of its semaphore."""
@@ -213,7 +190,7 @@ class Waits:
         self._unfetched = 0
 
         for tag in list(self._sent):
-            self._enqueue(self._take(tag))
+            self._enqueue(self._sent.pop(tag))
         for requests in self._delayed.values():
             while requests:
                 self._enqueue(requests.pop())

@@ -30,7 +30,7 @@ final class Acquisition {
     /** When the latest command was sent. */
     private long sentAt;
 
-    /** The WAIT of the latest SEM.ACQUIRE, as lowered by the server. */
+    /** The WAIT of the latest SEM.ACQUIRE. */
     private long attemptWait;
 
     /** The attempts that the server has not refused. Each may have left a grant or a queue position there. */
@@ -100,12 +100,9 @@ final class Acquisition {
         return command;
     }
 
-    /** The server has queued the request for this long. Returns whether that is less than it asked for. */
-    boolean onWaiting(long allowed) {
-        boolean lowered = allowed < attemptWait;
-        attemptWait = allowed;
+    /** Notes that the server has queued the request. */
+    void onWaiting() {
         failing = false;
-        return lowered;
     }
 
     /** Handles the outcome of the latest command, which is not a temporary error. */
@@ -213,7 +210,7 @@ final class Acquisition {
     private void accept(Grant grant, GrantedLease granted) {
         boolean expiredOnItsWay = Millis.now() >= Lease.deadline(sentAt, granted.length());
         if (expiredOnItsWay) {
-            tryAgain(null);
+            tryAgain();
             return;
         }
 
@@ -224,22 +221,19 @@ final class Acquisition {
     private void onNoPermit(Duration retryAfter) {
         // A timeout and a SEM.CANCEL get the same reply. Only its time tells them apart.
         boolean endedEarly = Millis.now() - sentAt < Millis.minusDrift(attemptWait);
-        boolean loweredByServer = sentAt + attemptWait < deadline;
         if (endedEarly) {
             String message = "the wait for \"" + request.name() + "\" was canceled on the server";
             fail(new NoPermitException(message, retryAfter));
-        } else if (loweredByServer) {
-            tryAgain(retryAfter);
         } else {
             fail(timedOut(retryAfter));
         }
     }
 
-    private void tryAgain(Duration retryAfter) {
+    private void tryAgain() {
         if (Millis.now() < deadline) {
             session.waits().add(this);
         } else {
-            fail(timedOut(retryAfter));
+            fail(timedOut(null));
         }
     }
 

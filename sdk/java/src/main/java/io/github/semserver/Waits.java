@@ -62,13 +62,13 @@ final class Waits {
 
     /** Sends the acquisition's next command in its turn, and abandons its current attempt. */
     void add(Acquisition acquisition) {
-        abandonAttempt(acquisition);
+        sent.remove(acquisition);
         delayed.remove(acquisition);
         unsent.add(acquisition);
     }
 
     void remove(Acquisition acquisition) {
-        abandonAttempt(acquisition);
+        sent.remove(acquisition);
         delayed.remove(acquisition);
         unsent.remove(acquisition);
     }
@@ -122,28 +122,20 @@ final class Waits {
         var attempt = new Attempt(acquisition, Long.toString(lastTag));
         sent.put(acquisition, attempt);
         unanswered++;
-        connection.send(acquisition.nextCommand(attempt.tag), reply -> onReply(attempt, reply));
+        connection.send(acquisition.nextCommand(attempt.tag()), reply -> onReply(attempt, reply));
     }
 
     private void onReply(Attempt attempt, Object reply) {
         unanswered--;
-        if (!(reply instanceof Resp.Status status)) {
+        if (!(reply instanceof Resp.Status)) {
             onResult(attempt, reply);
             return;
         }
 
         // Replies are handled in order and on one thread, so the tag is known before a poll can return it.
-        waiting.put(attempt.tag, attempt);
-        if (!isCurrent(attempt)) {
-            return;
-        }
-
-        long allowed = Long.parseLong(status.text().substring("WAITING ".length()));
-        boolean lowered = attempt.acquisition.onWaiting(allowed);
-        if (lowered) {
-            // A new request takes over the position of one that still waits, so it must come before the timeout.
-            attempt.resendTimer = loop.newTimer(() -> add(attempt.acquisition));
-            attempt.resendTimer.setAfter(allowed / 2);
+        waiting.put(attempt.tag(), attempt);
+        if (isCurrent(attempt)) {
+            attempt.acquisition().onWaiting();
         }
     }
 
@@ -173,13 +165,13 @@ final class Waits {
         }
 
         if (result instanceof ErrorReply error && error.isTemporary()) {
-            add(attempt.acquisition);
-            retryReasons.put(attempt.acquisition.request().name(), Failure.down(error.text()));
+            add(attempt.acquisition());
+            retryReasons.put(attempt.acquisition().request().name(), Failure.down(error.text()));
             if (!retryTimer.isSet()) {
                 retryTimer.setAfter(RETRY_DELAY_MS);
             }
         } else {
-            attempt.acquisition.onResult(result);
+            attempt.acquisition().onResult(result);
         }
     }
 
@@ -196,27 +188,9 @@ final class Waits {
     }
 
     private boolean isCurrent(Attempt attempt) {
-        return sent.get(attempt.acquisition) == attempt;
-    }
-
-    private void abandonAttempt(Acquisition acquisition) {
-        Attempt attempt = sent.remove(acquisition);
-        if (attempt != null && attempt.resendTimer != null) {
-            attempt.resendTimer.cancel();
-        }
+        return sent.get(attempt.acquisition()) == attempt;
     }
 
     /** One command of an acquisition. */
-    private static final class Attempt {
-        final Acquisition acquisition;
-        final String tag;
-
-        /** Null unless the server has lowered the wait to its --max-wait. */
-        Timer resendTimer;
-
-        Attempt(Acquisition acquisition, String tag) {
-            this.acquisition = acquisition;
-            this.tag = tag;
-        }
-    }
+    private record Attempt(Acquisition acquisition, String tag) {}
 }
