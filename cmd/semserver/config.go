@@ -40,6 +40,7 @@ type config struct {
 
 	// The other flags, which this package uses itself.
 	help            bool
+	helpAll         bool
 	version         bool
 	file            string // --config
 	logFormat       string

@@ -1,22 +1,6 @@
 package main
 
-import (
-	"strings"
-
-	"github.com/spf13/pflag"
-)
-
-const usageHeader = `semserver is a distributed semaphore server that speaks the Redis protocol.
-
-Usage: semserver [flags]
-
-Without flags, it runs one node on 127.0.0.1:7360 and stores its data in ./semserver-data.
-With --redis, it stores the semaphores in your Redis instead.
-
-Each setting also has an environment variable (SEMSERVER_MAX_CLIENTS for --max-clients) and a key in
-the --config file. Flags override the environment, which overrides the file.
-Write a TIME as 300ms, 5s or 1h30m, and a SIZE as 512MiB or 2GB.
-`
+import "github.com/spf13/pflag"
 
 // The flags of these sections are rejected in the other mode.
 const (
@@ -44,7 +28,8 @@ func newSection(title string) *pflag.FlagSet {
 
 func (c *config) generalFlags() *pflag.FlagSet {
 	f := newSection("General")
-	f.BoolVarP(&c.help, "help", "h", false, "Print this help and exit")
+	f.BoolVarP(&c.help, "help", "h", false, "Print examples and the common flags, and exit")
+	f.BoolVar(&c.helpAll, "help-all", false, "Print all flags and exit")
 	f.BoolVar(&c.version, "version", false, "Print the version and exit")
 	f.Var(text(&c.file, "FILE"), "config", "YAML or JSON file with settings, read again on SIGHUP")
 	f.Var(choice(&c.logFormat, "text", "json"), "log-format", "Format of the log on stderr")
@@ -147,14 +132,4 @@ func (c *config) redisFlags() *pflag.FlagSet {
 	f.Var(duration(&r.ReconcileEvery), "reconcile-every", "Interval between checks for lost permits")
 	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore must stay unchanged before its lost permits are restored")
 	return f
-}
-
-// usage returns the output of --help.
-func usage() string {
-	var b strings.Builder
-	b.WriteString(usageHeader)
-	for _, section := range defaultConfig().flags() {
-		b.WriteString("\n" + section.Name() + ":\n" + section.FlagUsagesWrapped(100))
-	}
-	return b.String()
 }

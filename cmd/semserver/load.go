@@ -22,17 +22,20 @@ const envPrefix = "SEMSERVER_"
 // kubernetesVariable matches the variables that Kubernetes sets for a Service named semserver or semserver-*.
 var kubernetesVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
 
-// loadConfig returns the complete and valid configuration. It returns early for --help and --version.
+// loadConfig returns the complete and valid configuration. It returns early if the program only prints something.
 func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 	c, err := readSettings(args, env)
 	if err != nil {
 		return nil, err
 	}
-	if c.help || c.version {
+	if c.onlyPrints() {
 		return c, nil
 	}
 	return c, c.complete(logOutput)
 }
+
+// onlyPrints reports whether the command line asks for help or the version, so that no server starts.
+func (c *config) onlyPrints() bool { return c.help || c.helpAll || c.version }
 
 // readSettings reads the command line, the environment (as from os.Environ) and the configuration file. The first
 // source that has a setting wins.
@@ -50,7 +53,7 @@ func readSettings(args, env []string) (*config, error) {
 	if err := parseArgs(flags, args); err != nil {
 		return nil, err
 	}
-	if c.help || c.version {
+	if c.onlyPrints() {
 		return c, nil
 	}
 
@@ -104,20 +107,20 @@ func explainUnknownFlag(err *pflag.NotExistError) error {
 	// pflag's own error for -flag=value would repeat the value, which may be a password.
 	if withOneDash := err.GetSpecifiedShortnames(); withOneDash != "" {
 		name, _, _ := strings.Cut(withOneDash, "=")
-		return fmt.Errorf("unknown flag -%s; flags start with two dashes, see semserver --help", name)
+		return fmt.Errorf("unknown flag -%s; flags start with two dashes, see semserver --help-all", name)
 	}
 
 	switch err.GetSpecifiedName() {
 	case "port", "bind": // as in redis-server
 		return fmt.Errorf("%w; use --listen HOST:PORT", err)
 	default:
-		return fmt.Errorf("%w; see semserver --help", err)
+		return fmt.Errorf("%w; see semserver --help-all", err)
 	}
 }
 
 // lookupSetting returns the flag with this name, or nil if there is none or it is not a setting.
 func lookupSetting(flags *pflag.FlagSet, name string) *pflag.Flag {
-	if name == "help" || name == "version" {
+	if name == "help" || name == "help-all" || name == "version" {
 		return nil
 	}
 	return flags.Lookup(name)

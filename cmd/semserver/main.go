@@ -59,8 +59,11 @@ func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int 
 	case err != nil:
 		_, _ = fmt.Fprintln(stderr, "semserver:", oneLine(err))
 		return exitUsage
+	case cfg.helpAll:
+		_, _ = io.WriteString(stdout, fullHelp())
+		return exitOK
 	case cfg.help:
-		_, _ = io.WriteString(stdout, usage())
+		_, _ = io.WriteString(stdout, shortHelp())
 		return exitOK
 	case cfg.version:
 		_, _ = fmt.Fprintln(stdout, "semserver", version.Describe())

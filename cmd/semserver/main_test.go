@@ -44,7 +44,8 @@ func TestEarlyExit(t *testing.T) {
 		status int
 		want   string
 	}{
-		{"-h", exitOK, "Usage: semserver"},
+		{"-h", exitOK, `Run "semserver --help-all" for all flags`},
+		{"--help-all", exitOK, "--snapshot-bytes"},
 		{"--version", exitOK, "semserver " + version.Describe() + "\n"},
 		{"--hold=5", exitUsage, "semserver: invalid argument"},
 		{"--config=" + file, exitUsage, "line 1: expected keys and values"},
