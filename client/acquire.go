@@ -147,6 +147,8 @@ func (a *acquisition) run(ctx context.Context) (grant, error) {
 		switch {
 		case a.failOpen && mayFailOpen(err):
 			continue // the next attempt fails open, or gets the same grant again
+		case a.outlasts(err, a.client.now()):
+			continue // the next attempt gets the same grant again, unless it has expired by then
 		case err != nil:
 			return grant{}, err
 		case g.lease.length > 0:

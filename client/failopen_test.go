@@ -27,6 +27,27 @@ func TestFailOpenAppliesOnlyToOutages(t *testing.T) {
 	wantErr(t, p.Release(), nil)
 }
 
+func TestWaitThroughOutageEndsWithWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openInBubble(t, Config{Addrs: []string{"/missing"}})
+		begin := time.Now()
+		_, err := c.Acquire(t.Context(), "s", WaitThroughOutage(), Wait(time.Minute))
+		wantErr(t, err, ErrUnavailable)
+		wantEqual(t, "wait", time.Since(begin).Truncate(time.Second), time.Minute)
+	})
+}
+
+func TestWaitThroughOutageRetriesOnlyOutages(t *testing.T) {
+	try := func(want error, addr string) {
+		t.Helper()
+		start(t.Context(), t, open(t, Config{Addrs: []string{addr}, RetryTimeout: -1}), WaitThroughOutage())(want)
+	}
+	try(ErrRejected, testutil.RejectingServer(t, "DENIED protected mode"))
+
+	const down = "-CLUSTERDOWN no leader\r\n"
+	try(ErrNoSemaphore, scripted(t, down, down, "-NOSEM no such semaphore\r\n").Addr())
+}
+
 func TestFailOpenLimitAdmitsInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openInBubble(t, Config{Addrs: []string{"/missing"}})

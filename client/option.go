@@ -34,6 +34,12 @@ func Cost(n int64) Option { return func(r *request) { r.cost = &n } }
 // If no server is reachable, Acquire can take up to Config.RetryTimeout longer than d.
 func Wait(d time.Duration) Option { return func(r *request) { r.timeout = d } }
 
+// WaitThroughOutage keeps retrying during an outage for as long as [Wait] allows, and not only for Config.RetryTimeout.
+// Unlike a second call of Acquire, the retries keep the holder ID, and so any position or grant that the server still has.
+//
+// A misspelled address looks like an outage too. Call [Client.Ready] first to rule that out.
+func WaitThroughOutage() Option { return func(r *request) { r.throughOutage = true } }
+
 // Group names the tenant of the request. Each group has its own queue, and gets a fair share of the
 // permits. The default is the group "". Other groups require cluster mode.
 func Group(name string) Option { return func(r *request) { r.group = name } }
@@ -136,6 +142,7 @@ type request struct {
 	// holder ID. It is empty unless exclusive or takeover is set.
 	owner string
 
+	throughOutage bool
 	failOpen      bool
 	failOpenLimit *int // nil for no limit
 	failOpenDelay time.Duration

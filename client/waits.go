@@ -52,6 +52,11 @@ func newWait(r *request, now time.Duration) *wait {
 	return w
 }
 
+// outlasts reports whether the wait goes on after err, although the retry timeout has passed.
+func (w *wait) outlasts(err error, now time.Duration) bool {
+	return w.throughOutage && errors.Is(err, ErrUnavailable) && now < w.deadline
+}
+
 // outcome ends a wait.
 type outcome struct {
 	reply     any  // from the server; valid if err is nil
@@ -293,11 +298,15 @@ func (ws *waits) recordFailure(w *wait, cause error) (retry bool) {
 		return true
 	}
 
+	err := unavailable(cause)
+	now := ws.limit.now()
+	if w.outlasts(err, now) {
+		return true
+	}
+
 	// Do not park the wait in failOpen: only a new connection takes it out again, and this server may recover on
 	// the current one. Instead, keep retrying during FailOpenDelay, and while FailOpenLimit is reached.
-	err := unavailable(cause)
 	if w.failOpen && mayFailOpen(err) {
-		now := ws.limit.now()
 		if w.failOpenAt == 0 && w.failOpenDelay > 0 {
 			w.failOpenAt = now + rand.N(w.failOpenDelay)
 		}
@@ -426,15 +435,23 @@ func (ws *waits) endGrace() {
 
 // giveUpUnsent fails all unsent waits with ws.outage, oldest first. It hands those that may fail open to
 // failOpen instead.
+//
+// It keeps those that outlast the outage. They need no timer, because the failover declares the outage again after each
+// failed attempt to connect.
 func (ws *waits) giveUpUnsent() {
+	var kept waitHeap
 	for len(ws.unsent) > 0 {
 		w := heap.Pop(&ws.unsent).(*wait)
-		if w.failOpen && mayFailOpen(ws.outage) {
+		switch {
+		case w.outlasts(ws.outage, ws.limit.now()):
+			heap.Push(&kept, w)
+		case w.failOpen && mayFailOpen(ws.outage):
 			ws.failOpen.park(w, ws.outage)
-		} else {
+		default:
 			w.outcome <- outcome{err: ws.outage}
 		}
 	}
+	ws.unsent = kept
 }
 
 // waitHeap is a priority queue of waits by order of arrival. It implements heap.Interface.
