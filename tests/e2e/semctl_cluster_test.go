@@ -40,15 +40,15 @@ func TestSemctlQuorumLoss(t *testing.T) {
 	cluster, s, addrs := startJobCluster(t)
 	holder := job(t, addrs, "--lease 6s", untilDone).start()
 	holder.readPID("pid")
-	impatient := job(t, addrs, "--timeout 2s", "exit 7").start()
-	patient := job(t, addrs, "--timeout 2m", "exit 7").start()
+	impatient := job(t, addrs, "--timeout 2s --wait 10s", "exit 7").start()
+	patient := job(t, addrs, "--timeout 2s --wait 3h", "exit 7").start()
 	s.await("waiters", 2)
 
 	cluster.Nodes[0].Kill()
 	cluster.Nodes[1].Kill()
 	holder.wantExit(76)
 	impatient.wantExit(69)
-	patient.awaitOutput(`retrying for up to 2m`)
+	job(t, addrs, "--timeout 2s --wait 3h", "exit 7").start().wantExit(69) // it has never reached the queue
 	job(t, addrs, "--timeout 2s --on-unavailable run", "exit 7").start().wantExit(7)
 	command(t, addrs, "semctl list --timeout 3s").start().wantExit(69).awaitOutput("leader")
 	command(t, addrs, "semctl node list").start().wantExit(0)

@@ -149,6 +149,23 @@ func TestSemctlJobEndsBeforeShortestLeaseWhenSemctlIsStopped(t *testing.T) {
 	jobs.on("last").wantIdle()
 }
 
+// The outage lasts longer than --timeout, and than the lease of the first permit.
+func TestSemctlWaitOutlastsOutage(t *testing.T) {
+	t.Parallel()
+	jobs, seats := startTwo(t)
+	release := seats.occupy()
+	network := startRelay(t, jobs.Addr)
+	p := job(t, network.Addr, "--sem seats --lease 5s --timeout 2s --wait 3h", "exit 7").start()
+	seats.await("waiters", 1)
+
+	network.Shut()
+	p.awaitOutput("retrying for up to (3h|2h5)")
+	p.awaitOutput("jobs: permit lost")
+	release()
+	network.Restore()
+	p.wantExit(7)
+}
+
 // An outage begins when the job has its first permit. Whether that lease runs out before or after the start, the job
 // runs to its end, like one that has no permit at all.
 func TestSemctlFailOpenBetweenPermits(t *testing.T) {

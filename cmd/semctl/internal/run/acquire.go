@@ -47,9 +47,9 @@ func (r *Runner) acquire() (held claims, status int, err error) {
 	sig := interruptible(r.signals, cancel, func() {
 		held, err = r.acquireInOrder(ctx, start)
 
-		// An outage that lets other jobs start must not fail this one, just because it had one of its permits
+		// An outage that other jobs survive must not fail this one, just because it had one of its permits
 		// already. So start again, like a job that has none.
-		for ctx.Err() == nil && lostToOutage(held) {
+		for ctx.Err() == nil && r.lostToOutage(held, start) {
 			held.end(ctx, r.abandon)
 			held, err = r.acquireInOrder(ctx, start)
 		}
@@ -69,11 +69,16 @@ func (r *Runner) acquire() (held claims, status int, err error) {
 	return nil, 0, err
 }
 
-// lostToOutage reports whether a permit is lost in a way that FailOpen tolerates. Only such a loss leaves the permit's
-// context alive.
-func lostToOutage(held claims) bool {
+// lostToOutage reports whether a permit is lost to an outage that does not end the wait, which began at start.
+func (r *Runner) lostToOutage(held claims, start time.Time) bool {
 	lost := held.firstLost()
-	return lost != nil && lost.permit.Context().Err() == nil
+	if lost == nil {
+		return false
+	}
+	if r.cfg.FailOpen {
+		return lost.permit.Context().Err() == nil // any other loss cancels the context
+	}
+	return errors.Is(lost.permit.Err(), client.ErrNotRenewed) && time.Since(start) < r.cfg.Wait
 }
 
 // acquireInOrder acquires one permit after the other, while the client renews the earlier ones. The wait began at
@@ -104,6 +109,18 @@ func (r *Runner) acquireInOrder(ctx context.Context, start time.Time) (held clai
 
 // await waits for the permit of c. It gives up as soon as one of the earlier permits is lost.
 func (r *Runner) await(ctx context.Context, c *claim, earlier claims, start time.Time) (*client.Permit, error) {
+	r.awaited.Store(c)
+	defer r.awaited.Store(nil)
+
+	// Until a server has answered, the address may be wrong, so give up after the client's retry timeout. From then on,
+	// retry for the whole wait. Otherwise a short outage would fail a whole queue at once.
+	if !r.cfg.FailOpen && r.retryUntil.Load() == nil {
+		if err := r.client.Ready(ctx); err != nil {
+			return nil, err
+		}
+		r.retryUntil.Store(new(start.Add(r.cfg.Wait)))
+	}
+
 	progress := &progress{Runner: r, claim: c, start: start, disabled: r.cfg.Quiet}
 	options := append(slices.Concat(r.cfg.Options, c.Options()),
 		client.Wait(max(0, r.cfg.Wait-time.Since(start))), // when the time is up, a free permit is still taken
@@ -111,6 +128,8 @@ func (r *Runner) await(ctx context.Context, c *claim, earlier claims, start time
 	)
 	if r.cfg.FailOpen {
 		options = append(options, client.FailOpen())
+	} else {
+		options = append(options, client.WaitThroughOutage())
 	}
 	if !earlier.failedOpen() { // otherwise the job has slept already
 		options = append(options, client.FailOpenDelay(r.cfg.FailOpenDelay))
@@ -121,8 +140,6 @@ func (r *Runner) await(ctx context.Context, c *claim, earlier claims, start time
 	stopWatching := earlier.onLoss(cancel)
 	defer stopWatching()
 
-	r.awaited.Store(c)
-	defer r.awaited.Store(nil)
 	return r.client.Acquire(ctx, c.Name, options...)
 }
 
@@ -142,9 +159,15 @@ func (r *Runner) checkCapacity(ctx context.Context, c *claim) {
 // reportOutage reports an outage during a wait. Later outages show up as failed renewals.
 func (r *Runner) reportOutage(err error) {
 	c := r.awaited.Load()
-	if c != nil {
-		c.report.printf(event{Event: "outage", Error: err.Error()}, "%s", OutageWarning(err, r.cfg.Client.RetryTimeout))
+	if c == nil {
+		return
 	}
+
+	timeout := r.cfg.Client.RetryTimeout
+	if until := r.retryUntil.Load(); until != nil {
+		timeout = max(timeout, time.Until(*until))
+	}
+	c.report.printf(event{Event: "outage", Error: err.Error()}, "%s", OutageWarning(err, timeout))
 }
 
 // progress reports the position in the queue of one semaphore.

@@ -65,8 +65,11 @@ type Runner struct {
 	report  *reporter // for problems of the job as a whole; it names the first semaphore
 	signals chan os.Signal
 
-	awaited        atomic.Pointer[claim] // the claim that is being acquired, or nil; read by the client's goroutines
-	capacityChecks sync.WaitGroup        // the calls of checkCapacity that run in the background
+	// The client's goroutines read these two.
+	awaited    atomic.Pointer[claim]     // the claim that is being acquired, or nil
+	retryUntil atomic.Pointer[time.Time] // the end of the wait; nil until a server has answered, and with FailOpen
+
+	capacityChecks sync.WaitGroup // the calls of checkCapacity that run in the background
 }
 
 // New returns a Runner, or an error if cfg.Client is invalid. The caller must close it.
