@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -25,6 +26,11 @@ command's process group before the lease expires. The command finds its permit
 in SEM_NAME, SEM_HOLDER, SEM_TOKEN, SEM_SLOT and SEM_SLOTS. With --cost, it can
 write its real cost to the file that SEM_COST_FILE names.
 
+With --until-ready, the command is a service that needs the permit only while it
+starts. semctl releases the permit when the URL first answers with a 2xx status,
+or when tcp://host:port accepts a connection. It then disconnects from semserver
+and stays as the service's parent. It can be process 1 of a container.
+
 With several --sem, semctl acquires them in that order, within one --wait, and
 the command runs only while it has all of them. Each --capacity and --permits
 belongs to the --sem before it, and the other flags apply to all. The variables
@@ -33,9 +39,9 @@ and so on. Those without a number describe the first.
 
 The exit status is that of the command, or:
     1  request rejected        76  permit lost, command stopped
-   64  usage error            126  command cannot be run
-   69  no server available    127  command not found
-   75  no permit available`
+   64  usage error            124  not ready in time, command stopped
+   69  no server available    126  command cannot be run
+   75  no permit available    127  command not found`
 
 type runOptions struct {
 	command       []string // the command and its arguments; empty with --keep
@@ -58,6 +64,9 @@ func newRunCommand(a *app) *cobra.Command {
 
   # From cron: one machine runs the job, and the others skip it
   semctl run --sem report --capacity 1 --try --at-least 1m -- ./report.sh
+
+  # At most 8 servers load their caches at a time
+  semctl run --sem start --capacity 8 --until-ready tcp://localhost:80 -- ./web
 
   # One of 4 GPUs, and then one of 10 licence seats
   semctl run --sem gpu --capacity 4 --sem licence --capacity 10 -- ./solve.sh`,
@@ -89,6 +98,10 @@ func newRunCommand(a *app) *cobra.Command {
 	flags.Lookup("persist").Usage += " and --keep" // the shared help text ends in "requires --holder"
 	flags.BoolVar(&opts.keep, "keep", false, "instead of running a command, print the permit as shell variables and leave it held")
 	flags.BoolVar(&opts.try, "try", false, "do not wait; same as --wait 0")
+	define(flags, &opts.runner.UntilReady, "until-ready", "", run.ParseProbe,
+		"release the permit when the command answers at this `URL`, and let it run on")
+	define(flags, &opts.runner.ReadyTimeout, "ready-timeout", "10m", durationAtLeast(time.Millisecond),
+		"stop the command if it is not ready this much `time` after its start")
 	define(flags, &opts.runner.AtLeast, "at-least", "", durationAtLeast(0),
 		"minimum `time` to hold the permit, even if the command exits sooner")
 	defineChoice(cmd, &opts.runner.OnLost, "on-lost",
@@ -123,6 +136,8 @@ func (opts *runOptions) validate(cmd *cobra.Command) error {
 		return errors.New("--on-unavailable run requires a command, so it does not work with --keep")
 	case opts.runner.FailOpenDelay > 0 && !opts.failsOpen():
 		return errors.New("--unavailable-delay requires --on-unavailable run")
+	case cmd.Flags().Changed("ready-timeout") && opts.runner.UntilReady == nil:
+		return errors.New("--ready-timeout requires --until-ready")
 	case opts.request.persist && !opts.keep:
 		return errors.New("--persist requires --keep, because a crashed job would never release its permit")
 	case lease != 0 && opts.runner.Grace > run.MaxGrace(lease):
@@ -133,6 +148,9 @@ func (opts *runOptions) validate(cmd *cobra.Command) error {
 		return err
 	}
 	if err := conflicts(cmd, "try", "wait"); err != nil {
+		return err
+	}
+	if err := conflicts(cmd, "keep", "until-ready"); err != nil {
 		return err
 	}
 	return conflicts(cmd, "keep", "at-least")

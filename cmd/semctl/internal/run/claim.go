@@ -89,22 +89,45 @@ func (cs claims) end(ctx context.Context, f endFunc) {
 	calls.Wait()
 }
 
-// endAll is like claims.end. If one of terminationSignals arrives meanwhile, it closes the client, which makes the
-// releases give up.
-func (r *Runner) endAll(held claims, f endFunc) {
+// ending is work that ends permits. It runs in the background, so that a service can begin it while the supervisor goes on.
+// Once it has started, its owner must pass it to Runner.finish.
+type ending struct {
+	work    func(ctx context.Context)
+	cancel  context.CancelFunc // nil until the work has started
+	running sync.WaitGroup
+}
+
+// start begins the work, unless it has begun already.
+func (e *ending) start() {
+	if e.cancel != nil {
+		return
+	}
+	var ctx context.Context
+	ctx, e.cancel = context.WithCancel(context.Background())
+	e.running.Go(func() { e.work(ctx) })
+}
+
+// finish starts e if necessary, and waits for it. If one of terminationSignals arrives meanwhile, it closes the client, which
+// makes the releases give up.
+func (r *Runner) finish(e *ending) {
 	// Discard the signals that are already pending. They were meant for the job, and must not interrupt the
 	// releases.
 	for len(r.signals) > 0 {
 		<-r.signals
 	}
 
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	e.start()
+	defer e.cancel()
 	abort := func() {
-		cancel()
+		e.cancel()
 		_ = r.client.Close()
 	}
-	interruptible(r.signals, abort, func() { held.end(ctx, f) })
+	interruptible(r.signals, abort, e.running.Wait)
+}
+
+// endAll is like claims.end, but a signal can interrupt it; see finish.
+func (r *Runner) endAll(held claims, f endFunc) {
+	r.finish(&ending{work: func(ctx context.Context) { held.end(ctx, f) }})
 }
 
 // abandon is the endFunc for a job that has not started. It releases the permit at the cost 0, unless another process

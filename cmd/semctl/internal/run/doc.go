@@ -19,4 +19,7 @@
 // The supervisor cannot act if semctl is stopped or killed, so a second process backs it up. This watchdog
 // (watchdog.go) kills the job when semctl dies. It also kills a job that is still running halfway through the
 // lead.
+//
+// A service is a job that needs its permits only while it starts. When its probe (probe.go) succeeds, the supervisor drops
+// the guards, and the Runner releases the permits and disconnects. From then on, semctl is only the service's parent.
 package run

@@ -20,6 +20,7 @@ import (
 // Exit statuses that replace the job's own.
 const (
 	StatusLost      = 76  // the job was stopped because its permit ended
+	StatusNotReady  = 124 // the service was stopped because it was not ready in time; as in timeout(1)
 	StatusCannotRun = 126 // as in shells
 	StatusNotFound  = 127 // as in shells
 )
@@ -44,6 +45,10 @@ type Config struct {
 	HasCost  bool            // Options has a Cost, so the job gets a file for its real cost
 	Takeover bool            // Options has Takeover, so another process may have worked under the same grant
 	AtLeast  time.Duration   // minimum time to hold the permits, counted from the last grant
+
+	// UntilReady, if not nil, makes the job a service, which holds the permits only until this probe succeeds.
+	UntilReady   *Probe
+	ReadyTimeout time.Duration // the service is stopped if it is not ready this long after its start
 
 	FailOpen      bool          // start the job without a permit if no server is available
 	FailOpenDelay time.Duration // maximum random sleep before such a start
@@ -90,10 +95,15 @@ func New(cfg Config) (*Runner, error) {
 
 // Close disconnects and writes pending events.
 func (r *Runner) Close() {
-	r.capacityChecks.Wait()
-	_ = r.client.Close()
+	r.disconnect()
 	r.output.close()
 	signal.Stop(r.signals)
+}
+
+// disconnect closes the client. It is idempotent.
+func (r *Runner) disconnect() {
+	r.capacityChecks.Wait()
+	_ = r.client.Close()
 }
 
 // Run runs a command under the permits, and returns the exit status for semctl. An error means that the command did
@@ -114,14 +124,20 @@ func (r *Runner) Run(args []string) (status int, err error) {
 
 	releaseAt := time.Now().Add(r.cfg.AtLeast)
 	costFile := r.createCostFile()
-	status, err = r.supervise(held, path, args, jobEnv(held.permits(), costFile))
-	r.settle(held, costFile)
+	release := &ending{work: func(ctx context.Context) {
+		r.settle(held, costFile)
+		held.end(ctx, func(ctx context.Context, c *claim) { c.release(ctx, releaseAt) })
+		r.disconnect() // a service runs on, and has no more use for a server
+	}}
+
+	status, err = r.supervise(held, path, args, jobEnv(held.permits(), costFile), release.start)
 	if err != nil {
+		r.settle(held, costFile)
 		r.endAll(held, r.abandon) // the command did not run, so ignore AtLeast and let another machine try
 		return status, err
 	}
 
-	r.endAll(held, func(ctx context.Context, c *claim) { c.release(ctx, releaseAt) })
+	r.finish(release)
 	return status, nil
 }
 

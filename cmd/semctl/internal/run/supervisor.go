@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
 const (
@@ -28,24 +29,32 @@ const (
 // supervisor runs one job and stops it before any of its permits ends.
 type supervisor struct {
 	*Runner
-	guards   []*guard // one for each permit
+	guards   []*guard // one for each permit; empty once a service is ready
 	job      *job
 	watchdog *watchdog
 
-	phase       phase          // the latest phase of any guard; goes back to phaseRun if a late renewal succeeds
-	graceEnd    time.Time      // the end of the grace period after the job was last signaled because of a permit
-	killed      bool           // enforce has sent SIGKILL
-	armedFor    time.Time      // the deadline that checkLeases last sent to the watchdog
-	leftoverSig syscall.Signal // the last signal sent to processes that outlived the command
+	phase    phase         // the latest phase of any guard; goes back to phaseRun if a late renewal succeeds
+	grace    time.Duration // the shortest grace period of the guards; keeps its value when they are dropped
+	graceEnd time.Time     // the end of the grace period after the job was last signaled because of a permit
+	killed   bool          // enforce has sent SIGKILL
+	armedFor time.Time     // the deadline that checkLeases last sent to the watchdog
+
+	probeResult <-chan error // delivers whether a service got ready in time; nil for any other job
+	onReady     func()       // begins to release the permits, and does not block
+	notReady    bool         // the service is being stopped because it was not ready in time
+
+	// The supervisor shuts the job down, whatever its permits say, if the command has exited or is not ready in time.
+	shutdownAt  time.Time      // when that began, or zero
+	shutdownSig syscall.Signal // the last signal that shutDown has sent
 }
 
 // supervise runs the job until all of its processes have exited, and returns the exit status. An error
-// means that the job did not start.
-func (r *Runner) supervise(held claims, path string, args, env []string) (status int, err error) {
+// means that the job did not start. If the job is a service, supervise calls onReady when it no longer needs its permits.
+func (r *Runner) supervise(held claims, path string, args, env []string, onReady func()) (status int, err error) {
 	runtime.LockOSThread() // see startJob
 	defer runtime.UnlockOSThread()
 
-	s := &supervisor{Runner: r}
+	s := &supervisor{Runner: r, onReady: onReady}
 	s.watchdog, err = startWatchdog()
 	if err != nil {
 		return StatusCannotRun, fmt.Errorf("start watchdog: %w", err)
@@ -57,6 +66,7 @@ func (r *Runner) supervise(held claims, path string, args, env []string) (status
 		g.deadline.update(time.Now(), g.remaining(), nil)
 		s.guards = append(s.guards, g)
 	}
+	s.grace = s.tightest().grace
 
 	// semctl could be stopped (SIGSTOP) after it has started the job, but before it has told the watchdog the
 	// job's PID. So first arm the watchdog with semctl's own PID. If it kills semctl, Linux kills the command
@@ -77,6 +87,12 @@ func (r *Runner) supervise(held claims, path string, args, env []string) (status
 	stopWatching := held.onLoss(func() { losses <- struct{}{} })
 	defer stopWatching()
 
+	if r.cfg.UntilReady != nil {
+		result, stopProbing := r.cfg.UntilReady.start(r.cfg.ReadyTimeout)
+		defer stopProbing()
+		s.probeResult = result
+	}
+
 	for _, c := range held {
 		c.report.started(c.permit, s.job.pid)
 	}
@@ -96,8 +112,11 @@ func (s *supervisor) loop(losses <-chan struct{}) {
 		if s.job.done() {
 			return
 		}
-		if s.job.exited() {
-			worthWaiting := s.stopLeftovers()
+		if s.job.exited() && s.shutdownAt.IsZero() {
+			s.shutdownAt = s.job.exitedAt // the processes that remain would work without a permit
+		}
+		if !s.shutdownAt.IsZero() {
+			worthWaiting := s.shutDown()
 			if !worthWaiting {
 				return
 			}
@@ -106,28 +125,78 @@ func (s *supervisor) loop(losses <-chan struct{}) {
 		untilNextPhase := s.checkLeases()
 		s.job.relayStop()
 
+		// A service that is being stopped keeps its permits until it has ended, even if it answers its probe meanwhile.
+		probeResult := s.probeResult
+		if s.stopping() {
+			probeResult = nil
+		}
+
 		select {
 		case sig := <-s.signals:
 			s.handleSignal(sig)
+		case err := <-probeResult:
+			s.handleProbe(err)
 		case <-losses:
 		case <-time.After(min(untilNextPhase, pollInterval)):
 		}
 	}
 }
 
+// stopping reports whether the supervisor is about to kill the job, unless that exits first.
+func (s *supervisor) stopping() bool {
+	permitEnds := s.cfg.OnLost == Kill && (s.phase != phaseRun || s.killed)
+	return permitEnds || !s.shutdownAt.IsZero()
+}
+
+// handleProbe frees a service from its permits if err is nil, and otherwise begins to stop it.
+func (s *supervisor) handleProbe(err error) {
+	if err != nil {
+		s.notReady = true
+		s.shutdownAt = time.Now()
+		s.report.printf(event{Event: "unready", Error: err.Error()},
+			"not ready after %s; stopping the command: %v", termtext.FormatDuration(s.cfg.ReadyTimeout), err)
+		return
+	}
+
+	// No lease may end the service from now on, or decide its exit status. The watchdog still kills it if semctl dies.
+	s.guards = nil
+	s.graceEnd = time.Time{}
+	s.watchdog.arm(-s.job.pid, time.Time{})
+
+	s.report.emit(event{Event: "ready"})
+	s.onReady()
+}
+
 func (s *supervisor) handleSignal(sig os.Signal) {
 	switch {
 	case slices.Contains(terminationSignals(), sig):
-		s.send(sig.(syscall.Signal), syscall.SIGCONT) // a stopped process cannot handle the signal
+		s.forward(sig.(syscall.Signal))
+		s.send(syscall.SIGCONT) // a stopped process cannot handle the signal
 	case slices.Contains(forwardedSignals(), sig):
-		s.send(sig.(syscall.Signal))
+		s.forward(sig.(syscall.Signal))
 	case sig == syscall.SIGCONT && s.job.suspended():
 		s.job.resume()
 	}
 }
 
+// forward passes on a signal that semctl has received.
+//
+// A service gets it only in its main process, as it would from systemd or a container runtime. That process manages its
+// workers, which a signal such as the SIGHUP for a reload would kill.
+func (s *supervisor) forward(sig syscall.Signal) {
+	if s.cfg.UntilReady == nil || s.job.exited() {
+		s.send(sig)
+		return
+	}
+	s.reportUnsent(syscall.Kill(s.job.pid, sig)) // the command is not reaped yet, so the PID is still its own
+}
+
 // checkLeases acts on the state of the permits, and returns the time until one of them enters its next phase.
 func (s *supervisor) checkLeases() time.Duration {
+	if len(s.guards) == 0 {
+		return client.Forever
+	}
+
 	untilNextPhase := client.Forever
 	urgent := s.guards[0]
 	for _, g := range s.guards {
@@ -136,6 +205,7 @@ func (s *supervisor) checkLeases() time.Duration {
 			urgent = g
 		}
 	}
+	s.grace = s.tightest().grace
 
 	// The deadline comes from two clocks, so it differs slightly on every call. Tell the watchdog only if it has
 	// really moved, as after a renewal.
@@ -194,33 +264,41 @@ func (s *supervisor) enforce(g *guard) {
 	}
 }
 
-// stopLeftovers stops processes that outlived the command, first with the stop signal and then with
-// SIGKILL. It reports whether they are still worth waiting for.
-func (s *supervisor) stopLeftovers() bool {
-	overdue := time.Since(s.job.exitedAt) - s.tightest().grace // negative during the grace period
+// shutDown stops the processes of the job, first with the stop signal and then with SIGKILL. It reports whether they are
+// still worth waiting for. The command itself always is.
+func (s *supervisor) shutDown() bool {
+	overdue := time.Since(s.shutdownAt) - s.grace // negative during the grace period
 	sig := s.cfg.Signal
 	if overdue >= 0 {
 		sig = syscall.SIGKILL
 	}
-	if sig != s.leftoverSig {
-		s.leftoverSig = sig
+	if sig != s.shutdownSig {
+		s.shutdownSig = sig
 		s.send(sig, syscall.SIGCONT)
 	}
-	return overdue < zombieTimeout
+	return overdue < zombieTimeout || !s.job.exited()
 }
 
 // send sends signals to the job, and reports failures.
 func (s *supervisor) send(signals ...syscall.Signal) {
 	for _, sig := range signals {
-		if err := s.job.signal(sig); err != nil {
-			s.report.printf(event{Event: "failed", Error: err.Error()}, "cannot signal the command: %v", err)
-		}
+		s.reportUnsent(s.job.signal(sig))
 	}
 }
 
-// exitStatus returns the job's status. Under the Kill policy, it returns StatusLost instead if the supervisor or
-// the watchdog has ended the job.
+// reportUnsent reports the error, if any, of sending a signal.
+func (s *supervisor) reportUnsent(err error) {
+	if err != nil {
+		s.report.printf(event{Event: "failed", Error: err.Error()}, "cannot signal the command: %v", err)
+	}
+}
+
+// exitStatus returns the job's status, or StatusNotReady. Under the Kill policy, it returns StatusLost instead if the
+// supervisor or the watchdog has ended the job because of a permit.
 func (s *supervisor) exitStatus() int {
+	if s.notReady {
+		return StatusNotReady
+	}
 	if s.cfg.OnLost == Kill && (s.endedBySupervisor() || s.endedByWatchdog()) {
 		return StatusLost
 	}
