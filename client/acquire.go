@@ -92,8 +92,7 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 
 	// The request fails open: err is an outage, and the work starts with a placeholder permit.
 	c.failOpen.warn(name, err)
-	placeholder := grant{lease: lease{length: Forever, reason: LeaseNone}}
-	return c.newPermit(workCtx, r, placeholder, err), nil
+	return c.newPermit(workCtx, r, placeholderGrant(), err), nil
 }
 
 // grant is a successful reply to SEM.ACQUIRE.
@@ -104,6 +103,9 @@ type grant struct {
 	replayed bool // the holder ID already had this grant, and the server has returned it again
 	queued   bool // the request had to wait for it
 }
+
+// placeholderGrant returns the grant of work that runs without a permit.
+func placeholderGrant() grant { return grant{lease: lease{length: Forever, reason: LeaseNone}} }
 
 // acquisition is the state of one call to Acquire.
 type acquisition struct {
@@ -143,7 +145,11 @@ func (a *acquisition) run(ctx context.Context) (grant, error) {
 
 		// The lease began at an unknown time during a long wait, or before it if the grant is replayed. The work
 		// cannot rely on what is left of that lease, so renew it first.
-		g.lease, err = a.restartLease(ctx, g)
+		var length time.Duration // our own grant already has the length that we want
+		if g.replayed {
+			length = a.lease
+		}
+		g.lease, err = a.client.restartLease(ctx, a.request, g.token, length)
 		switch {
 		case a.failOpen && mayFailOpen(err):
 			continue // the next attempt fails open, or gets the same grant again
@@ -269,18 +275,13 @@ func (a *acquisition) explain(reply *Error) error {
 	return reply
 }
 
-// restartLease renews a grant. The length of the result is 0 if the grant is no longer held.
-func (a *acquisition) restartLease(ctx context.Context, g grant) (lease, error) {
-	// Our own grant already has the length that we want. One that we adopt has that of another request.
-	var length time.Duration
-	if g.replayed {
-		length = a.lease
-	}
-
-	// The renewal counts as readOnly. If its reply is lost, Acquire should return ErrUnavailable and not
-	// ErrUncertain, because the caller gets no permit either way.
-	args := renewArgs(a.name, a.holder, g.token, length)
-	result, err := a.client.failover.exec(ctx, immediate, readOnly, args)
+// restartLease renews a grant before its work starts. A length of 0 keeps the grant's own. The length of the result is
+// 0 if the grant is no longer held.
+func (c *Client) restartLease(ctx context.Context, r *request, token int64, length time.Duration) (lease, error) {
+	// The renewal counts as readOnly. If its reply is lost, the caller should get ErrUnavailable and not
+	// ErrUncertain, because it gets no permit either way.
+	args := renewArgs(r.name, r.holder, token, length)
+	result, err := c.failover.exec(ctx, immediate, readOnly, args)
 	if err != nil {
 		return lease{}, err
 	}

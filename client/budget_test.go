@@ -51,7 +51,7 @@ func TestSettle(t *testing.T) {
 func TestReleaseByHolderSettlesOnce(t *testing.T) {
 	f := setupBudget(t)
 	p := acquire(t, f.direct, Cost(300))
-	wantErr(t, p.Detach(), nil)
+	wantErr(t, detach(p), nil)
 	for _, want := range []Removal{Removed, NotFound} {
 		result, err := f.direct.Release(t.Context(), "s", p.Holder(), AnyToken, RealCost(200))
 		wantErr(t, err, nil)

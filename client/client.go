@@ -67,8 +67,8 @@ type Client struct {
 	ctx    context.Context // canceled by Close
 	cancel context.CancelCauseFunc
 
-	// pending counts the work for which Close keeps the connection open: calls of Acquire, their cleanup, and the releases
-	// of ReleaseAsync.
+	// pending counts the work for which Close keeps the connection open: calls of Acquire and Resume, their cleanup,
+	// and the releases of ReleaseAsync.
 	// Invariant: no call joins pending after ctx is canceled, so Close cannot miss one. Both steps happen under mu.
 	mu      sync.Mutex
 	pending sync.WaitGroup

@@ -41,6 +41,7 @@
 //	backup.go       streams a backup on a connection of its own, and restores one in chunks
 //	waits.go        sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL
 //	acquire.go      turns the outcome of a wait into a permit, or undoes a failed wait
+//	handle.go       turns a detached permit into a string, and resumes it
 //	failopen.go     applies the limit and the delay of FailOpen
 //	alarm.go        wakes the renewers, with one timer for all permits
 //	renewer.go      decides when to renew a lease, and when it has run out

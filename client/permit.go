@@ -13,10 +13,10 @@ type Slots struct {
 	Last  int64
 }
 
-// Permit is the result of Acquire. It is safe for concurrent use.
+// Permit is the result of Acquire or Resume. It is safe for concurrent use.
 //
 // The caller must end it with Release, ReleaseAsync, ReleaseAt or Detach, even if its context has ended.
-// Only the first of these calls has an effect; later calls return the same result.
+// Only the first of these calls has an effect; a later release returns the same result.
 // If a permit is garbage-collected without such a call, the client logs a warning. It keeps
 // renewing the lease, because the work may still be running.
 //
@@ -42,7 +42,7 @@ func (p *Permit) Name() string { return p.state.request.name }
 // Holder returns the holder ID.
 func (p *Permit) Holder() string { return p.state.request.holder }
 
-// Group returns the group of the request; see [Group].
+// Group returns the group of the request; see [Group]. It is empty after Resume.
 func (p *Permit) Group() string { return p.state.request.group }
 
 // Token returns the fencing token, which increases with every grant. It is 0 if Held is false.
@@ -157,9 +157,20 @@ func (p *Permit) ReleaseAt(ctx context.Context, t time.Time) error {
 	return p.end(func() error { return p.state.releaseAt(ctx, t) })
 }
 
-// Detach stops renewing the permit without releasing it. Until the lease expires, any process can
-// renew or release it by its holder ID. Detach returns a *LostError if the permit was lost earlier.
-func (p *Permit) Detach() error { return p.end(p.state.detach) }
+// Detach stops renewing the permit without releasing it, and returns a handle. Until the lease expires, any process can
+// pass that to [Client.Resume], or renew or release the permit by its holder ID.
+//
+// Detach returns a *LostError if the permit was lost earlier, and ErrReleased if it has already ended.
+func (p *Permit) Detach() (handle string, err error) {
+	endedBefore := p.state.hasEnded()
+	if err := p.end(p.state.detach); err != nil {
+		return "", err
+	}
+	if endedBefore {
+		return "", ErrReleased
+	}
+	return formatHandle(p.state.request, p.state.grant), nil
+}
 
 func (p *Permit) end(finish func() error) error {
 	p.cleanup.Stop()

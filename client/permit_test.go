@@ -28,7 +28,7 @@ func TestPermitMatchesServerState(t *testing.T) {
 }
 
 func TestPermitExpiresDuringPause(t *testing.T) {
-	for _, check := range []func(*Permit) error{(*Permit).Err, (*Permit).Release, (*Permit).Detach} {
+	for _, check := range []func(*Permit) error{(*Permit).Err, (*Permit).Release, detach} {
 		c, advance := connectWithClock(t, scripted(t, granted, one).Addr())
 		p := acquire(t, c, FailOpen()) // a pause is not an outage
 		advance(time.Minute - Margin(time.Minute))
@@ -50,11 +50,17 @@ func TestTakeover(t *testing.T) {
 	wantErr(t, p.Release(), nil)
 }
 
+func detach(p *Permit) error {
+	_, err := p.Detach()
+	return err
+}
+
 func TestDetach(t *testing.T) {
 	f := setup(t)
 	p := acquire(t, f.direct, Persist())
 	wantEqual(t, "Remaining", p.Remaining(), Forever)
-	wantErr(t, errors.Join(p.Detach(), p.Release()), nil)
+	wantErr(t, errors.Join(detach(p), p.Release()), nil)
+	wantErr(t, detach(p), ErrReleased)
 	again := acquire(t, f.direct, Holder(p.Holder()))
 	wantEqual(t, "Replayed", again.Replayed(), true)
 	wantEqual(t, "Token", again.Token(), p.Token())
@@ -76,7 +82,7 @@ func TestDetachWaitsForPendingRenewal(t *testing.T) {
 	p := acquire(t, c)
 	advance(20 * time.Second)
 	<-renewing
-	wantErr(t, p.Detach(), nil)
+	wantErr(t, detach(p), nil)
 	wantEqual(t, "renewal finished", replied.Load(), true)
 }
 

@@ -119,7 +119,7 @@ func (r *requestFlags) detachOrRelease(p *client.Permit, printErr error) error {
 		_ = p.Release() // if this fails too, the lease expires
 		return printErr
 	}
-	detachErr := p.Detach()
+	_, detachErr := p.Detach()
 	return cmp.Or(printErr, detachErr)
 }
 

@@ -223,7 +223,8 @@ func (l *load) hold(holder string) {
 	p, err := l.client.Acquire(l.t.Context(), "pool", client.Holder(holder), client.Lease(time.Hour), client.Wait(0))
 	l.check(err)
 	token := p.Token()
-	l.check(p.Detach())
+	_, err = p.Detach()
+	l.check(err)
 
 	if token <= l.lastToken {
 		l.t.Errorf("%s got the token %d after %d", holder, token, l.lastToken)

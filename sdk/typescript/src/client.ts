@@ -24,6 +24,8 @@ import type { Context } from "./context.js";
 import { hasCode, ServerError } from "./errors.js";
 import { FailOpen } from "./failopen.js";
 import { Failover } from "./failover.js";
+import { parseHandle } from "./handle.js";
+import { Lease } from "./lease.js";
 import { Lifetime } from "./lifetime.js";
 import {
   type AcquireOptions,
@@ -34,7 +36,7 @@ import {
   checkDuration,
   checkString,
 } from "./options.js";
-import type { Permit } from "./permit.js";
+import { Permit } from "./permit.js";
 import type { Command, Reply } from "./resp.js";
 import { Waits } from "./waits.js";
 
@@ -96,6 +98,26 @@ export class Client {
     }
     await permit[Symbol.asyncDispose]();
     return result;
+  }
+
+  /**
+   * Takes over a permit from {@link Permit.detach} of any library. Release it, or detach it again. It renews the lease,
+   * and never acquires.
+   * @throws `PermitLostError` if the permit has expired or was released. Any other error leaves the permit as it is.
+   */
+  async resume(handle: string): Promise<Permit> {
+    const detached = parseHandle(handle);
+    const { name, holder, token, slots } = detached;
+    const { failOpen, lifetime } = this.#context;
+    lifetime.checkOpen();
+
+    // The work has failed open in the other process, and goes on without a permit.
+    if (token === 0) return new Permit(name, holder, { leaveGate: failOpen.adopt(name) });
+
+    const lease = await lifetime.track(Lease.resume(this.#context, detached));
+    const loss = lease.currentLoss(); // the lease may have run out on its way here
+    if (loss) throw loss.error;
+    return new Permit(name, holder, { lease, slots });
   }
 
   /** Creates a semaphore. Throws a `ServerError` with the code `CONFLICT` if it exists with other settings. */

@@ -2,6 +2,7 @@ import { MAX_TIMER_MS, startTimer, Watchdog } from "./async.js";
 import type { Result, SendOptions } from "./commands.js";
 import type { Context } from "./context.js";
 import { isUnreachable, PermitLostError, warn } from "./errors.js";
+import type { Handle } from "./handle.js";
 import { keywordArguments } from "./options.js";
 import type { Command, Reply } from "./resp.js";
 
@@ -78,6 +79,21 @@ export class Lease {
     this.#restart(grant.sentAt, grant.leaseMs, grant.reason);
   }
 
+  /** Restarts the lease of a detached grant. Throws `PermitLostError` if the server no longer has it. */
+  static async resume(context: Context, { name, holder, token }: Handle): Promise<Lease> {
+    const { failover, lifetime } = context;
+    if (failover.outage) await failover.probe();
+
+    const command = ["SEM.RENEW", name, holder, "TOKEN", token, "REASON"];
+    const options = { withinMs: failover.retryWindowMs(), urgent: true, failFast: true };
+    const { value, sentAt } = await failover.send<RenewalReply>(command, options);
+
+    const [leaseMs, reason] = value;
+    if (leaseMs === 0) throw lossError(name, reportedCause(reason));
+    lifetime.checkOpen(); // a closed client must not start a lease
+    return new Lease(context, { name, holder, token, sentAt, leaseMs, reason }, false);
+  }
+
   /** The fencing token. */
   get token(): number {
     return this.#grant.token;
@@ -109,13 +125,18 @@ export class Lease {
     else this.#lossListeners.push(listener);
   }
 
+  /** Stops renewing the grant, without telling the server. Call it once, in place of `release`. */
+  detach(): void {
+    this.#released = true;
+    this.#stop();
+    this.#leaveGate?.();
+  }
+
   /** Releases the grant. Call it once. It never rejects: if no server answers, the lease expires. */
   async release(realCost: number | undefined): Promise<void> {
     const { failover, lifetime } = this.#context;
     const withinMs = failover.retryWindowMs(this.remainingMs());
-    this.#released = true;
-    this.#stop();
-    this.#leaveGate?.();
+    this.detach();
 
     try {
       const reply = this.#send<number>("SEM.RELEASE", { withinMs }, keywordArguments({ COST: realCost }));
@@ -166,7 +187,7 @@ export class Lease {
       if (this.remainingMs() === 0) return;
 
       const [leaseMs, reason] = value;
-      if (leaseMs === 0) this.#lose(reason === MAX_HOLD ? REACHED_MAX_HOLD : `${NOT_HELD} (${reason})`);
+      if (leaseMs === 0) this.#lose(reportedCause(reason));
       else this.#restart(sentAt, leaseMs, reason);
     } catch (error) {
       this.#renewalError = error as Error;
@@ -206,9 +227,7 @@ export class Lease {
     if (this.#loss) return;
     this.#stop();
 
-    const message = `lost the permit of "${this.#grant.name}": ${reason}`;
-    const error = new PermitLostError(message, cause ? { cause } : undefined);
-    this.#loss = { error, cancelsWork };
+    this.#loss = { error: lossError(this.#grant.name, reason, cause), cancelsWork };
     for (const listener of this.#lossListeners) listener(this.#loss);
   }
 
@@ -216,4 +235,13 @@ export class Lease {
     clearTimeout(this.#timer);
     this.#unsubscribe();
   }
+}
+
+/** Describes the server's reason for a renewal that got no lease. */
+function reportedCause(reason: string): string {
+  return reason === MAX_HOLD ? REACHED_MAX_HOLD : `${NOT_HELD} (${reason})`;
+}
+
+function lossError(name: string, reason: string, cause?: Error): PermitLostError {
+  return new PermitLostError(`lost the permit of "${name}": ${reason}`, cause ? { cause } : undefined);
 }

@@ -1,4 +1,5 @@
 import { PermitLostError, warn } from "./errors.js";
+import { formatHandle } from "./handle.js";
 import type { Lease } from "./lease.js";
 import { checkCount } from "./options.js";
 
@@ -36,7 +37,7 @@ export class Permit {
   #releasing: Promise<void> | undefined;
   #realCost: number | undefined;
 
-  /** Permits come from `Client.acquire`. */
+  /** Permits come from `Client.acquire` and `Client.resume`. */
   constructor(name: string, holder: string, source: Source) {
     this.name = name;
     this.holder = holder;
@@ -103,6 +104,22 @@ export class Permit {
       return;
     }
     this.#realCost = Math.min(cost, MAX_COST);
+  }
+
+  /**
+   * Stops renewing the permit without releasing it, and returns a handle for `Client.resume` in any process. It sends
+   * nothing, and the handle is valid for what is left of the lease. A later release has no effect.
+   * @throws `PermitLostError` if the permit is lost or released.
+   */
+  detach(): string {
+    this.check();
+    const handle = formatHandle(this);
+
+    unreleased.unregister(this);
+    this.#leaveGate?.();
+    this.#lease?.detach();
+    this.#releasing = Promise.resolve();
+    return handle;
   }
 
   /** Releases the permit. It is idempotent and never rejects: if no server answers, the lease expires. */

@@ -43,6 +43,10 @@
 //		call check, report "worked", and sleep for 5 ms without yielding to the event loop.
 //		Requests reach the library in the order of these lines, unless each task has its own thread or
 //		goroutine. With async=1, Java uses acquireAsync instead of a thread. The other drivers ignore it.
+//	start ID client=ID handle=HANDLE
+//		The same, but the block resumes a detached permit.
+//	detach ID
+//		Detaches the task's permit, and reports "detached". It is sent only after "entered", and the body goes on.
 //	settle ID cost=N
 //		States the real cost on the task's permit, before the driver reads the next command. It reports nothing,
 //		and is sent only after "entered".
@@ -84,6 +88,7 @@
 //	lost ID                             The library's notification has fired.
 //	interrupted ID                      The library has canceled the work because of a loss. The body goes on waiting
 //	                                    for "finish". A library that cannot cancel work never causes this event.
+//	detached ID HANDLE                  HANDLE is "-" if the library reports the permit as lost or released.
 //	worked ID TIME                      check succeeded. TIME is the Unix time in ms from before the call.
 //	state ID LOST REMAINING TOKEN       LOST is true or false. TOKEN is "-" if the library calls it invalid.
 //	ended ID RESULT [MESSAGE]           The task has left the block. Every task reports this exactly once.

@@ -60,7 +60,7 @@ func (d *driver) read(stdout io.Reader) {
 		event, rest, _ := strings.Cut(lines.Text(), " ")
 		id, rest, _ := strings.Cut(rest, " ")
 		if t, ok := d.tasks.Load(id); ok {
-			t.(*task).handle(event, rest)
+			t.(*task).record(event, rest)
 		} else {
 			fmt.Fprintln(&d.stderr, "unexpected output:", lines.Text())
 		}
@@ -92,6 +92,7 @@ func (d *driver) do(t *testing.T, verb string, options ...string) *task {
 		command:     verb + " " + strings.Join(options, " "),
 		entered:     make(chan struct{}),
 		inspected:   make(chan struct{}, 1),
+		detached:    make(chan struct{}, 1),
 		lost:        make(chan struct{}),
 		interrupted: make(chan struct{}),
 		ended:       make(chan struct{}),
@@ -144,6 +145,9 @@ func (c *sdkClient) start(name string, options ...string) *task {
 	return c.do("start", append([]string{"name=" + name}, options...)...)
 }
 
+// resume starts a task that takes over a detached permit.
+func (c *sdkClient) resume(handle string) *task { return c.do("start", "handle="+handle) }
+
 // startMany starts n tasks without waiting for any of them. The label of each names its index.
 func (c *sdkClient) startMany(n int, name string, options ...string) []*task {
 	tasks := make([]*task, n)
@@ -179,6 +183,9 @@ type task struct {
 	inspected chan struct{}
 	state     state
 
+	detached chan struct{}
+	handle   string
+
 	lost        chan struct{}
 	interrupted chan struct{}
 
@@ -194,7 +201,7 @@ type state struct {
 	token       string
 }
 
-func (t *task) handle(event, rest string) {
+func (t *task) record(event, rest string) {
 	switch event {
 	case "entered":
 		fmt.Sscan(rest, &t.holder, &t.token, &t.slot, &t.slots)
@@ -207,6 +214,9 @@ func (t *task) handle(event, rest string) {
 	case "state":
 		fmt.Sscan(rest, &t.state.lost, &t.state.remainingMS, &t.state.token)
 		t.inspected <- struct{}{}
+	case "detached":
+		t.handle = rest
+		t.detached <- struct{}{}
 	case "lost":
 		close(t.lost)
 	case "interrupted":
@@ -280,6 +290,13 @@ func (t *task) wantRejected() *task {
 func (t *task) settle(cost int64) *task {
 	t.driver.send("settle", t.id, fmt.Sprint("cost=", cost))
 	return t
+}
+
+// detach returns the handle of the task's permit, or "-". The task stays in its block.
+func (t *task) detach() string {
+	t.Helper()
+	t.send("detach").await("detached", t.detached)
+	return t.handle
 }
 
 // finish leaves the block, which must succeed.

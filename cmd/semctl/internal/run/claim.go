@@ -140,7 +140,7 @@ func (r *Runner) abandon(ctx context.Context, c *claim) {
 		return
 	}
 
-	if err := c.permit.Detach(); err != nil {
+	if _, err := c.permit.Detach(); err != nil {
 		c.report.lost(err)
 		return
 	}

@@ -159,7 +159,8 @@ func (r *Runner) Keep(announce func([]*client.Permit) error) (status int, err er
 	}
 
 	for _, c := range held {
-		err = errors.Join(err, c.permit.Detach())
+		_, detachErr := c.permit.Detach()
+		err = errors.Join(err, detachErr)
 	}
 	return 0, err
 }

@@ -11,6 +11,7 @@ from ._admin import CreateOptions, GroupSettings, HolderInfo, SemaphoreInfo, Set
 from ._arguments import seconds
 from ._context import PermitContext
 from ._engine import Engine
+from ._handle import parse_handle
 from ._loop import PerProcess
 from ._options import AcquireOptions, make_plan
 from ._permit import Permit
@@ -83,6 +84,20 @@ class Client:
     async def aacquire(self, name: str, **options: Unpack[AcquireOptions]) -> Permit:
         """Like `acquire`. A canceled call leaves the queue, and releases a grant that was on its way."""
         return await _context.aacquire(self._engine.get(), make_plan(name, options))
+
+    def resume(self, handle: str) -> Permit:
+        """Take over a permit from `Permit.detach` of any library. The caller must release it, or detach it again.
+
+        It renews the lease, and never acquires. It raises PermitLostError if the permit has expired or was released.
+        Any other error leaves the permit as it is, so you can try again.
+        """
+        resumed = parse_handle(handle)
+        return _context.acquire(self._engine.get(), make_plan(resumed.name, {"wait": 0}), resumed)
+
+    async def aresume(self, handle: str) -> Permit:
+        """Like `resume`."""
+        resumed = parse_handle(handle)
+        return await _context.aacquire(self._engine.get(), make_plan(resumed.name, {"wait": 0}), resumed)
 
     def create(self, name: str, capacity: int, **options: Unpack[CreateOptions]) -> None:
         """Create a semaphore, or confirm that it exists with this capacity and these settings.

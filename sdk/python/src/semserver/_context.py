@@ -12,26 +12,27 @@ from typing import Any, TypeVar, cast
 
 from ._arguments import Plan
 from ._engine import Engine
+from ._handle import Handle
 from ._holder import Holder
 from ._permit import CancelOnLoss, Permit
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 
-def acquire(engine: Engine, plan: Plan) -> Permit:
+def acquire(engine: Engine, plan: Plan, resumed: Handle | None = None) -> Permit:
     """Block until there is a permit. Only a public method may call this, or the warning names the wrong line."""
     engine.loop.require_can_wait()
     if plan.wait > 0 and asyncio._get_running_loop() is not None:  # two tasks that block their loop can deadlock
         warnings.warn("this blocks the event loop; use `async with` or aacquire", RuntimeWarning, stacklevel=3)
 
-    holder = Holder(engine, plan)
+    holder = Holder(engine, plan, resumed)
     holder.acquire(_outer_holder(plan))
     return Permit(holder)
 
 
-async def aacquire(engine: Engine, plan: Plan) -> Permit:
+async def aacquire(engine: Engine, plan: Plan, resumed: Handle | None = None) -> Permit:
     """Like `acquire`."""
-    holder = Holder(engine, plan)
+    holder = Holder(engine, plan, resumed)
     await holder.aacquire(_outer_holder(plan))
     return Permit(holder)
 

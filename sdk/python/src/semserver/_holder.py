@@ -13,6 +13,7 @@ from ._alarms import MAX_SLEEP
 from ._arguments import Plan
 from ._engine import Engine
 from ._errors import PermitLostError, SemserverError, may_fail_open
+from ._handle import Handle
 from ._lease import MAX_HOLD, Lease, now
 from ._loop import CLEANUP_TIMEOUT
 from ._promise import Promise
@@ -38,7 +39,7 @@ class Loss(NamedTuple):
 
 
 class Holder:
-    """One holder ID, from its request to its release.
+    """One holder ID, from its request or its handle to its release.
 
     Any thread can call the public methods. Unless they say otherwise, the private ones run on the loop, where no
     KeyboardInterrupt or cancellation of the caller can stop them halfway.
@@ -46,21 +47,23 @@ class Holder:
     A holder has no reference to its Permit, so the garbage collector can find a leaked one.
     """
 
-    def __init__(self, engine: Engine, plan: Plan) -> None:
+    def __init__(self, engine: Engine, plan: Plan, resumed: Handle | None = None) -> None:
         self.name = plan.name
-        self.id = engine.holder_prefix + secrets.token_hex(8)
+        self.id = resumed.holder if resumed else engine.holder_prefix + secrets.token_hex(8)
         self.grant = NO_GRANT  # each renewal replaces it
         self.loss: Promise[Loss] = Promise()
-        self.released = False  # by the caller; the server may not know yet
+        self.released = False  # or detached, by the caller; the server may not know yet
         self.real_cost: int | None = None  # the release sends it; None lets the estimate stand
 
         self._engine = engine
         self._plan = plan
+        self._resumed = resumed  # takes the place of the acquisition
         self._acquisition = Acquisition(engine, plan, self.id)
         self._task: asyncio.Task[None] | None = None  # acquires or renews; between renewals there is only an alarm
 
         self._acquired: Promise[str | None] = Promise()  # its value is a warning for the caller to log
         self._delivered = False  # the caller has taken the result, so its work may be running
+        self._detached = False  # the release leaves the grant to another process
         self._release_started = False
         self._release_ended: Promise[None] = Promise()
 
@@ -101,6 +104,14 @@ class Holder:
         self.released = True
         self._engine.loop.call(self._release)
         return self.granted and not lost
+
+    def detach(self) -> Handle:
+        """Stop renewing the grant, without releasing it."""
+        if self._engine.pid != os.getpid():
+            raise RuntimeError("the permit belongs to the parent process, which still renews it")
+        self._detached = True
+        self.start_release()
+        return Handle(self.name, self.id, self.grant.token, self.grant.slots)
 
     def release(self) -> None:
         """Release the permit, and wait for the server if that is safe."""
@@ -193,6 +204,10 @@ class Holder:
         if is_first and failed_open:
             warn("the work goes on without a permit: %s", loss.message)
 
+    def _lose_as_reported(self, reason: str) -> None:
+        """Handle a renewal that got no lease."""
+        self._lose(REACHED_MAX_HOLD if reason == MAX_HOLD else f"{NOT_HELD} ({reason})")
+
     def _start(self) -> None:
         if self._engine.closing:
             self._acquired.set(SemserverError("the client is closed"))
@@ -202,7 +217,7 @@ class Holder:
 
     async def _run(self) -> None:
         try:
-            outcome = await self._acquisition.run()
+            outcome = await (self._resume(self._resumed) if self._resumed else self._acquisition.run())
         except Exception as error:
             self._acquired.set(error)
             self._release()
@@ -217,6 +232,24 @@ class Holder:
         self.grant = outcome
         self._acquired.set(None)
         await self._renew_if_due()
+
+    async def _resume(self, handle: Handle) -> Grant | Placeholder:
+        """Restart the lease of a detached grant."""
+        if handle.token == 0:
+            self._engine.fail_open.add(self.name, self.id)
+            return Placeholder(f"the work for {self.name!r} has failed open in another process")
+
+        failover = self._engine.failover
+        await failover.ready()
+        command = ("SEM.RENEW", self.name, self.id, "TOKEN", handle.token, "REASON")
+        reply = await failover.call(command, within=failover.retry_window(), urgent=True)
+
+        lease_ms, reason = reply.value
+        if lease_ms == 0:
+            self._lose_as_reported(reason)
+            raise self.loss.result().to_exception()
+        slot = handle.slots[0][0] if handle.slots else -1
+        return Grant(handle.token, slot, handle.slots, Lease(reply.sent_at, lease_ms, reason))
 
     def _wake(self) -> None:
         self._task = self._engine.loop.spawn(self._renew_if_due())
@@ -255,7 +288,7 @@ class Holder:
 
         lease_ms, reason = reply.value
         if lease_ms == 0:
-            self._lose(REACHED_MAX_HOLD if reason == MAX_HOLD else f"{NOT_HELD} ({reason})")
+            self._lose_as_reported(reason)
         elif not self.detect_loss():
             self.grant = self.grant._replace(lease=Lease(reply.sent_at, lease_ms, reason))
             self._renewal_overdue = False
@@ -288,7 +321,12 @@ class Holder:
         self._release_started = True
 
         self._stop()
-        if self.granted:
+
+        # A resume that has failed or was canceled leaves the grant as it was, so the handle stays valid.
+        belongs_to_handle = self._detached or (self._resumed is not None and not self._delivered)
+        if belongs_to_handle:
+            self._release_ended.set(None)
+        elif self.granted:
             self._engine.clean_up(self._send_release())
         else:
             self._acquisition.withdraw()

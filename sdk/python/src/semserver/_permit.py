@@ -94,6 +94,15 @@ class Permit:
         # The server counts a cost as at most the budget, but a number that it cannot parse would fail the release.
         self._holder.real_cost = min(checked, MAX_COST)
 
+    def detach(self) -> str:
+        """Stop renewing the permit without releasing it, and return a handle for `Client.resume` in any process.
+
+        Sends no request. The handle is valid for what is left of the lease. A later release has no effect, and neither
+        has the end of the block. Raises PermitLostError if the permit is lost or released.
+        """
+        self.check()
+        return self._holder.detach().format()
+
     def release(self) -> None:
         """Release the permit. Idempotent, and never raises. If no server answers, the lease expires.
 

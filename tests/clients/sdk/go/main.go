@@ -3,6 +3,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -55,6 +56,9 @@ func (d *driver) handle(verb, id string, args arguments) {
 		go t.run(c, args)
 	case "settle":
 		d.tasks[id].permit.Load().Settle(args.int("cost"))
+	case "detach":
+		handle, _ := d.tasks[id].permit.Load().Detach()
+		report("detached", id, cmp.Or(handle, "-"))
 	case "finish":
 		d.tasks[id].finish()
 	case "cancel":
@@ -98,15 +102,29 @@ func newTask(id string) *task {
 }
 
 func (t *task) run(c *client.Client, args arguments) {
-	err := c.Do(t.ctx, args["name"], func(ctx context.Context, p *client.Permit) error {
+	body := func(ctx context.Context, p *client.Permit) error {
 		t.permit.Store(p)
 		t.reportEntry(p)
 		if args.has("work") {
 			return t.workUntilLost(p)
 		}
 		return t.awaitFinish(ctx, p)
-	}, args.options()...)
-	reportEnd(t.id, "", err)
+	}
+
+	if args.has("handle") {
+		reportEnd(t.id, "", t.resume(c, args["handle"], body))
+		return
+	}
+	reportEnd(t.id, "", c.Do(t.ctx, args["name"], body, args.options()...))
+}
+
+func (t *task) resume(c *client.Client, handle string, body func(context.Context, *client.Permit) error) error {
+	p, err := c.Resume(t.ctx, handle)
+	if err != nil {
+		return err
+	}
+	err = body(p.Context(), p)
+	return errors.Join(err, p.Release())
 }
 
 func (t *task) reportEntry(p *client.Permit) {
@@ -145,10 +163,12 @@ func (t *task) awaitFinish(ctx context.Context, p *client.Permit) error {
 			report("lost", t.id)
 			lost = nil
 		case <-done:
-			if !errors.As(context.Cause(ctx), new(*client.LostError)) {
+			switch cause := context.Cause(ctx); {
+			case errors.As(cause, new(*client.LostError)):
+				report("interrupted", t.id)
+			case !errors.Is(cause, client.ErrReleased): // after "detach", the body goes on
 				return ctx.Err()
 			}
-			report("interrupted", t.id)
 			done = nil
 			canceled = t.ctx.Done()
 		case <-canceled:

@@ -38,6 +38,14 @@ final class Block {
         held.settle(cost);
     }
 
+    void detach() {
+        try {
+            command.report("detached", held.detach());
+        } catch (PermitLostException e) {
+            command.report("detached", "-");
+        }
+    }
+
     void finish() {
         finished.complete(null);
     }
@@ -55,8 +63,7 @@ final class Block {
     }
 
     private String holdOnThread() throws InterruptedException, ExecutionException {
-        DistributedSemaphore semaphore = semaphore();
-        try (Permit permit = command.has("wait") ? semaphore.acquire(command.duration("wait")) : semaphore.acquire()) {
+        try (Permit permit = command.has("handle") ? client.resume(command.text("handle")) : acquire()) {
             enter(permit);
             while (command.has("work")) {
                 long time = System.currentTimeMillis();
@@ -67,6 +74,10 @@ final class Block {
             finished.get();
         }
         return "";
+    }
+
+    private Permit acquire() throws InterruptedException {
+        return command.has("wait") ? semaphore().acquire(command.duration("wait")) : semaphore().acquire();
     }
 
     private void startAsync() {

@@ -26,6 +26,7 @@ public final class Driver {
                 block.start();
             }
             case "settle" -> blocks.get(command.id()).settle(command.amount("cost"));
+            case "detach" -> blocks.get(command.id()).detach();
             case "finish" -> blocks.get(command.id()).finish();
             case "cancel" -> blocks.get(command.id()).cancel();
             case "inspect" -> blocks.get(command.id()).inspect();

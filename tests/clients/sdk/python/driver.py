@@ -147,6 +147,7 @@ class Task:
         self.method = "set_group" if verb == "setgroup" else verb
         self.client = clients[options.pop("client")]
         self.works = options.pop("work", False)
+        self.handle = options.pop("handle", None)
         self.options = options
         self.canceled = False
 
@@ -175,6 +176,12 @@ class Task:
     def settle(self, cost):
         self.permit.settle(cost)
 
+    def detach(self):
+        try:
+            report("detached", self.id, self.permit.detach())
+        except semserver.PermitLostError:
+            report("detached", self.id, "-")
+
     def finish(self):
         self.finished.set()
 
@@ -194,7 +201,8 @@ class ThreadTask(Task):
                 fields.update(describe_result(getattr(self.client, self.method)(**self.options)))
 
     def hold(self):
-        with self.client.permit(**self.options) as permit:
+        block = self.client.resume(self.handle) if self.handle else self.client.permit(**self.options)
+        with block as permit:
             self.enter(permit)
             self.awake.clear()
             self.finished.wait()
@@ -227,7 +235,8 @@ class AsyncTask(Task):
             fields.update(describe_result(task.result()))
 
     async def hold(self):
-        async with self.client.permit(**self.options) as permit:
+        block = await self.client.aresume(self.handle) if self.handle else self.client.permit(**self.options)
+        async with block as permit:
             self.enter(permit)
             try:
                 await self.finished.wait()
@@ -249,7 +258,7 @@ def dispatch(line, task_class):
         addresses = [options.pop("addrs")] if "addrs" in options else []
         with reporting_end(task_id):
             clients[task_id] = semserver.Client(*addresses, **options)
-    elif verb in ("cancel", "finish", "inspect", "settle"):
+    elif verb in ("cancel", "detach", "finish", "inspect", "settle"):
         getattr(tasks[task_id], verb)(**options)
     else:
         tasks[task_id] = task_class(task_id, verb, options)

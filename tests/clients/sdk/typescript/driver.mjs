@@ -84,6 +84,16 @@ function workUntilLost(id, permit) {
   }
 }
 
+/** Does what `await using` would, which Node.js 20 lacks. */
+async function resume(client, handle, body) {
+  const permit = await client.resume(handle);
+  try {
+    await body(permit);
+  } finally {
+    await permit[Symbol.asyncDispose]();
+  }
+}
+
 const commands = {
   client(id, args) {
     runTask(id, () => {
@@ -130,7 +140,17 @@ const commands = {
       });
     };
     tasks.set(id, task);
-    runTask(id, () => clients.get(args.client).withPermit(args.name, options, body));
+    const client = clients.get(args.client);
+    runTask(id, () => (args.handle ? resume(client, args.handle, body) : client.withPermit(args.name, options, body)));
+  },
+
+  detach(id) {
+    try {
+      report("detached", id, tasks.get(id).permit.detach());
+    } catch (error) {
+      if (!(error instanceof PermitLostError)) throw error;
+      report("detached", id, "-");
+    }
   },
 
   inspect(id) {

@@ -45,6 +45,9 @@ final class Lease {
     /** Set by the thread that closes the permit. */
     private volatile boolean released;
 
+    /** Whether the release leaves the grant to another process. */
+    private volatile boolean detached;
+
     /** Whether the work may run without a permit. Until its release, it then counts in {@link FailOpen}. */
     private volatile boolean failingOpen;
 
@@ -88,6 +91,30 @@ final class Lease {
         lease.deadline = Millis.now() + Millis.FOREVER;
         lease.failingOpen = true;
         return lease;
+    }
+
+    /** Takes over a detached grant. The result fails with {@link PermitLostException} if the server no longer has it. */
+    static CompletableFuture<Lease> resume(Session session, Handle handle) {
+        var request = new Request(handle.name(), List.of(), FailOpen.Policy.OFF);
+
+        // The work has failed open in the other process, and goes on without a permit.
+        if (handle.token() == 0) {
+            session.failOpen().adopt(handle.name());
+            return CompletableFuture.completedFuture(placeholder(session, request, handle.holder()));
+        }
+
+        List<Object> renewal = List.of("SEM.RENEW", handle.name(), handle.holder(), "TOKEN", handle.token(), "REASON");
+        return session.commands()
+                .submit(Commands.Kind.REQUEST, session.commandTimeout(), renewal)
+                .thenApply(reply -> {
+                    GrantedLease granted = GrantedLease.parse((List<?>) reply.value());
+                    var grant = new Grant(handle.token(), handle.slots(), granted, false);
+                    if (granted.length() == 0) {
+                        throw new Lease(session, request, handle.holder(), grant).lost(reportedCause(granted), null);
+                    }
+                    session.checkOpen(); // a closed client must not start a lease
+                    return start(session, request, handle.holder(), grant, reply.sentAt(), granted);
+                });
     }
 
     /** Counts a lease from before its request was sent, so that it never outlasts the lease on the server. */
@@ -163,6 +190,12 @@ final class Lease {
         return session.runCleanup(this::release);
     }
 
+    /** Makes the release end the renewals without telling the server, and returns the grant's handle. */
+    Handle markDetached() {
+        detached = true;
+        return new Handle(name(), holder, grant.token(), grant.slots());
+    }
+
     private void markReleased() {
         checkDeadline(); // for the last time, because the deadline does not count after the release
         released = true;
@@ -206,7 +239,7 @@ final class Lease {
         if (failingOpen) {
             session.failOpen().finished(name());
         }
-        if (grant == Grant.NONE) {
+        if (grant == Grant.NONE || detached) {
             return CompletableFuture.completedFuture(null);
         }
 
@@ -270,11 +303,14 @@ final class Lease {
         GrantedLease granted = GrantedLease.parse((List<?>) reply.value());
         if (granted.length() > 0) {
             extend(reply.sentAt(), granted);
-        } else if (granted.endsAtMaxHold()) {
-            lose(REACHED_MAX_HOLD, null);
         } else {
-            lose(NOT_HELD + " (" + granted.reason() + ")", null);
+            lose(reportedCause(granted), null);
         }
+    }
+
+    /** Describes the server's reason for a renewal that got no lease. */
+    private static String reportedCause(GrantedLease granted) {
+        return granted.endsAtMaxHold() ? REACHED_MAX_HOLD : NOT_HELD + " (" + granted.reason() + ")";
     }
 
     private void expire() {

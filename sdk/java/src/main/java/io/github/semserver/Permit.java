@@ -109,6 +109,19 @@ public final class Permit implements AutoCloseable {
         lease.settle(cost);
     }
 
+    /**
+     * Stops renewing the permit without releasing it, and returns a handle for {@link Semserver#resume} in any process.
+     * It sends nothing, and the handle is valid for what is left of the lease. A later release has no effect.
+     *
+     * @throws PermitLostException if the permit was lost or released
+     */
+    public String detach() {
+        check();
+        Handle handle = lease.markDetached();
+        startRelease();
+        return handle.format();
+    }
+
     /** Releases the permit, even on an interrupted thread. It is idempotent and never throws. */
     public void release() {
         startRelease().join();

@@ -48,6 +48,17 @@ public final class Semserver implements AutoCloseable {
         return new DistributedSemaphore(session, Objects.requireNonNull(name, "name"), Map.of(), FailOpen.Policy.OFF);
     }
 
+    /**
+     * Takes over a permit from {@link Permit#detach} of any library. The caller must close it, or detach it again. This
+     * renews the lease, and never acquires. After any exception but the first, the permit stays as it is.
+     *
+     * @throws PermitLostException if the permit has expired or was released
+     * @throws IllegalArgumentException if the handle is invalid
+     */
+    public Permit resume(String handle) throws InterruptedException {
+        return session.resume(Handle.parse(handle));
+    }
+
     /** Creates a semaphore, or confirms that it exists with this capacity. Otherwise the code is CONFLICT. */
     public void createSemaphore(String name, int capacity) throws InterruptedException {
         createSemaphore(name, capacity, Settings.NONE);

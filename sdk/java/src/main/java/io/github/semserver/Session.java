@@ -104,6 +104,28 @@ final class Session implements Failover.Listener {
         return future;
     }
 
+    Permit resume(Handle handle) throws InterruptedException {
+        var result = new CompletableFuture<Lease>();
+        startRequest(result, () -> forward(Lease.resume(this, handle), result));
+
+        Lease lease;
+        try {
+            lease = await(result);
+        } catch (InterruptedException e) {
+            // Nobody will release the lease, so it must not be renewed. The handle stays valid.
+            result.thenAccept(abandoned -> {
+                abandoned.markDetached();
+                abandoned.requestRelease();
+            });
+            throw e;
+        }
+
+        if (lease.isLost()) {
+            throw lease.lossException(); // the lease has run out on its way here
+        }
+        return new Permit(this, lease);
+    }
+
     /** Returns the executor that completes the application's futures of acquires and releases. */
     Executor resultExecutor() {
         return resultWorkers.executor();
@@ -249,6 +271,12 @@ final class Session implements Failover.Listener {
 
     Set<Lease> leases() {
         return leases;
+    }
+
+    void checkOpen() {
+        if (closing) {
+            throw closedException();
+        }
     }
 
     long retryTimeout() {
