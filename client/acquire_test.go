@@ -289,9 +289,9 @@ func TestFirstRenewalOvertakesFloodOfCommands(t *testing.T) {
 		}
 		server.received()
 		f := &failover{ctx: t.Context(), limit: retryLimit{now: uptime}, state: failoverState{conn: conn}}
-		a := &acquisition{wait: newWait(&request{name: "s", holder: "h"}, 0), client: &Client{failover: f}}
+		c := &Client{failover: f}
 
-		go a.restartLease(t.Context(), grant{token: 7})
+		go c.restartLease(t.Context(), &request{name: "s", holder: "h"}, 7, 0)
 
 		wantEqual(t, "next command", fmt.Sprint(server.received()), "[[SEM.RENEW s h TOKEN 7 REASON]]")
 	})
