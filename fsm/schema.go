@@ -11,8 +11,8 @@ import (
 //
 // A struct is encoded as a map. The keys are the numbers in the tags, or the field names of package semaphore.
 // Never reuse a key. Zero fields are left out, so a new field changes no bytes until it is set. The exceptions are
-// slices, structs that contain one, and fields with the option "always". The option "flatten" puts the fields of a
-// struct into the map of the outer one.
+// slices, and structs that contain a slice or a field with the tag "-". The option "flatten" puts the fields of a struct
+// into the map of the outer one.
 //
 // The next line names the messages, which are the structs that are encoded on their own.
 
@@ -184,7 +184,7 @@ type storedState struct {
 	lastRevision int64 `msg:"20"`
 	// lastID is the ID of the semaphore that was created last.
 	lastID uint64 `msg:"3"`
-	stats  Stats  `msg:"4,always"`
+	stats  Stats  `msg:"4"`
 	nodes  Nodes  `msg:"5"`
 	// Invariant: the sessions are sorted by node, and a node has at most one.
 	sessions []session `msg:"6"`
@@ -282,7 +282,7 @@ type storedSemaphore struct {
 	name string `msg:"2"`
 	// capacity limits new grants. After a Resize, more permits than that can be in use.
 	capacity int64    `msg:"3"`
-	counters counters `msg:"4,always"`
+	counters counters `msg:"4"`
 	// unusedSince is when the last holder or waiter left. It is meaningless while there is one.
 	unusedSince Time `msg:"5"`
 	// lastToken is the token of the latest grant, or 0.
@@ -428,7 +428,7 @@ type schedulerMessage struct {
 // storedScheduler holds the scalar fields of a scheduler.
 type storedScheduler struct {
 	// Invariant: the buckets have the semaphore's RATE and BUDGET.
-	throttle    throttle `msg:"1,always"`
+	throttle    throttle `msg:"1"`
 	serial      uint64   `msg:"2"` // a counter that supplies both group IDs and turns; the last value assigned
 	multiTenant bool     `msg:"3"` // a named group has existed
 	// groupsFullAt delays IDLE. It never decreases, because finding the new maximum would mean visiting all groups.
@@ -472,7 +472,7 @@ type storedGroup struct {
 	// taken is the number of permits that the group was granted since it got its current turn.
 	taken int64 `msg:"4"`
 	// throttle is the group's own rate, budget and pause.
-	throttle throttle `msg:"7,always"`
+	throttle throttle `msg:"7"`
 	// virtual measures how much of the semaphore's rate and budget the group has had. See ranking.
 	// Invariant: its era is not after that of the ranking.
 	virtual virtualTime `msg:"8"`

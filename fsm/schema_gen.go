@@ -437,7 +437,9 @@ func packSemaphoreHeader(b []byte, v *semaphoreHeader) []byte {
 	if v.storedSemaphore.capacity != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa13"), v.storedSemaphore.capacity)
 	}
-	b = packCounters(m.key(b, "\xa14"), &v.storedSemaphore.counters)
+	if v.storedSemaphore.counters != (counters{}) {
+		b = packCounters(m.key(b, "\xa14"), &v.storedSemaphore.counters)
+	}
 	if v.storedSemaphore.unusedSince != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa15"), int64(v.storedSemaphore.unusedSince))
 	}
@@ -775,7 +777,9 @@ func packStoredGroup(b []byte, v *storedGroup) []byte {
 	if v.taken != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa14"), v.taken)
 	}
-	b = packThrottle(m.key(b, "\xa17"), &v.throttle)
+	if v.throttle != (throttle{}) {
+		b = packThrottle(m.key(b, "\xa17"), &v.throttle)
+	}
 	if v.virtual != (virtualTime{}) {
 		b = packVirtualTime(m.key(b, "\xa18"), &v.virtual)
 	}
@@ -1536,9 +1540,7 @@ func unpackRevoke(u *unpacker) (v Revoke) {
 
 func packResume(b []byte, v *Resume) []byte {
 	b, m := beginMap(b)
-	if v.Acquire != (semaphore.Acquire{}) {
-		b = packSemaphoreAcquire(m.key(b, "\xa11"), &v.Acquire)
-	}
+	b = packSemaphoreAcquire(m.key(b, "\xa11"), &v.Acquire)
 	if v.Ticket != (semaphore.Ticket{}) {
 		b = packSemaphoreTicket(m.key(b, "\xa12"), &v.Ticket)
 	}
@@ -2169,7 +2171,9 @@ func unpackSemaphoreSettings(u *unpacker) (v semaphore.Settings) {
 
 func packSchedulerMessage(b []byte, v *schedulerMessage) []byte {
 	b, m := beginMap(b)
-	b = packThrottle(m.key(b, "\xa11"), &v.storedScheduler.throttle)
+	if v.storedScheduler.throttle != (throttle{}) {
+		b = packThrottle(m.key(b, "\xa11"), &v.storedScheduler.throttle)
+	}
 	if v.storedScheduler.serial != 0 {
 		b = msgp.AppendUint64(m.key(b, "\xa12"), v.storedScheduler.serial)
 	}

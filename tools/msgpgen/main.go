@@ -242,7 +242,7 @@ func (g *generator) fields(t types.Type, path string) ([]field, error) {
 			key = f.Name()
 		}
 
-		if option != "" && option != "flatten" && option != "always" {
+		if option != "" && option != "flatten" {
 			return nil, fmt.Errorf("field %s: unknown option %q in its tag", f.Name(), option)
 		}
 
@@ -259,12 +259,20 @@ func (g *generator) fields(t types.Type, path string) ([]field, error) {
 		if err != nil {
 			return nil, fmt.Errorf("field %s: %w", f.Name(), err)
 		}
-		if option == "always" {
-			v.isSet = ""
-		}
 		fields = append(fields, field{key, v})
 	}
 	return fields, nil
+}
+
+// skipsField reports whether a struct has a field that is not encoded. Such a field must not decide whether the struct
+// is, or a decoded message would be encoded differently.
+func skipsField(s *types.Struct) bool {
+	for i := range s.NumFields() {
+		if reflect.StructTag(s.Tag(i)).Get("msg") == "-" {
+			return true
+		}
+	}
+	return false
 }
 
 // value holds the Go expressions that encode and decode one field or element.
@@ -286,7 +294,7 @@ func (g *generator) value(t types.Type, path string) (value, error) {
 		v.pack = "pack" + g.use(t)
 		v.argument = "&" + path
 		v.unpack = fmt.Sprintf("unpack%s(u)", g.suffix(t))
-		if types.Comparable(t) {
+		if types.Comparable(t) && !skipsField(underlying) {
 			v.isSet = fmt.Sprintf("%s != (%s{})", path, g.typeName(t))
 		}
 		return v, nil
