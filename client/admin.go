@@ -97,7 +97,11 @@ type Usage struct {
 	Available int64
 }
 
-// Resize changes the capacity and the given settings. It never revokes permits.
+// KeepCapacity is the capacity for a Resize that changes only settings.
+const KeepCapacity = -1
+
+// Resize changes the capacity and the given settings. It never revokes permits. From then on, the server ignores the
+// option [Capacity] for this semaphore, unless capacity is KeepCapacity.
 //
 // It reads the semaphore's revision and names it in the request, so that a delayed copy cannot undo a later change. If
 // another change comes in between, it tries again. After Config.RetryTimeout of that, it returns ErrConflict, or
@@ -107,6 +111,9 @@ func (c *Client) Resize(ctx context.Context, name string, capacity int64, settin
 }
 
 func resizeArgs(name string, capacity int64, settings Settings) []any {
+	if capacity == KeepCapacity {
+		return settings.appendTo("SEM.RESIZE", name)
+	}
 	return settings.appendTo("SEM.RESIZE", name, capacity)
 }
 

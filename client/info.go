@@ -6,6 +6,8 @@ import "time"
 type Info struct {
 	Name string
 	Usage
+	CapacitySource CapacitySource
+
 	Excess      int64 // permits in use beyond the capacity, after shrinking
 	Quarantined int64 // permits that are out of circulation after their lease expired
 	Missing     int64 // permits that were lost in Redis
@@ -35,6 +37,15 @@ type Info struct {
 	// Fields is the reply as it was sent, including fields that this package does not know.
 	Fields Fields
 }
+
+// CapacitySource says who sets the capacity of a semaphore.
+type CapacitySource string
+
+// The sources of a capacity.
+const (
+	CapacityFromOperator CapacitySource = "operator" // Create, Resize or a template; the option Capacity is ignored
+	CapacityFromClients  CapacitySource = "clients"  // the option Capacity
+)
 
 // WaitReason says which limit keeps requests in the queue. A newer server may report others than those below.
 type WaitReason string
@@ -69,6 +80,7 @@ func newInfo(f Fields) Info {
 	return Info{
 		Name:            f.Text("name"),
 		Usage:           Usage{Capacity: f.Int("capacity"), InUse: f.Int("in_use"), Available: f.Int("available")},
+		CapacitySource:  CapacitySource(f.Text("capacity_source")),
 		Excess:          f.Int("excess"),
 		Quarantined:     f.Int("quarantined"),
 		Missing:         f.Int("missing"),

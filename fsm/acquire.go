@@ -99,7 +99,7 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 
 	sem := s.add(req.Key, capacity, settings)
 	sem.rec.implicit = true
-	sem.rec.provisional = !template.Capacity.Set
+	sem.rec.fromClients = !template.Capacity.Set
 	for i := range template.Groups {
 		s.overrideGroup(sem, &template.Groups[i])
 	}
@@ -113,7 +113,7 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 	// If the client that created the semaphore chose a larger capacity, this request relies on a limit
 	// that would not be enforced. An absentee is exempt, because it has been admitted before.
 	expectsLess := req.Create && req.Capacity < sem.rec.capacity
-	if sem.rec.provisional && expectsLess && absent == nil {
+	if sem.rec.fromClients && expectsLess && absent == nil {
 		return reject(semaphore.CapacityConflict(req.Key, sem.rec.capacity, req.Capacity))
 	}
 	if err := sem.rec.checkLease(req.Lease); err != nil {

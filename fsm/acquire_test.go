@@ -88,7 +88,7 @@ func TestMaxLeaseRejectsExplicitLeasesAndCapsTheDefault(t *testing.T) {
 		t.Errorf("got lease %v, want 1s", g.Lease)
 	}
 	wantCode(t, n.at(0, semaphore.Renew{Key: "k", Holder: "a", Lease: ms(1001)}), semaphore.CodeInvalid)
-	wantCode(t, n.at(0, semaphore.Resize{Key: "k", Capacity: 1, Settings: semaphore.Settings{Lease: semaphore.Some(ms(2000))}}), semaphore.CodeInvalid)
+	wantCode(t, n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(1), Settings: semaphore.Settings{Lease: semaphore.Some(ms(2000))}}), semaphore.CodeInvalid)
 	if info := n.info(0, "k"); info.Capacity != 9 || info.Settings.Lease.Set {
 		t.Errorf("got %+v, want nothing changed", info)
 	}

@@ -49,8 +49,8 @@ func TestLargeEventsAreSpreadOverEntries(t *testing.T) {
 	}{
 		"leases expire": {crowd, acquire("", 1, time.Second, 0), sends(semaphore.Inspect{Key: "k"})},
 		"waits end":     {0, acquire("", 1, 0, time.Second), sends(semaphore.Inspect{Key: "k"})},
-		"all fit":       {0, longWait, sends(semaphore.Resize{Key: "k", Capacity: 2 * crowd})},
-		"none fits":     {0, longWait, sends(semaphore.Resize{Key: "k", Capacity: 1})},
+		"all fit":       {0, longWait, sends(semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2 * crowd)})},
+		"none fits":     {0, longWait, sends(semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(1)})},
 		"group limit":   {0, longWait, sends(semaphore.SetGroup{Key: "k", Limit: lowLimit})},
 		"node is lost":  {0, longWait, func(n *node) { n.disconnect(2000, 2, time.Second) }},
 	} {
@@ -92,13 +92,13 @@ func TestBacklogDoesNotHideTheDeadlineOfTheOwnHolder(t *testing.T) {
 	wantNumber(t, n.at(2000, semaphore.Position{Key: "k", Holder: last}), 0)
 
 	n = withCrowd(t, 0, acquire("", 2, 0, time.Hour))
-	replies := n.at(0, semaphore.Resize{Key: "k", Capacity: 1}, acquire(last, 2, 0, time.Hour))
+	replies := n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(1)}, acquire(last, 2, 0, time.Hour))
 	wantCode(t, replies[1:], semaphore.CodeTooMany)
 }
 
 func TestNewRequestDoesNotPassTheBacklog(t *testing.T) {
 	n := withCrowd(t, 1, acquire("", 1, 0, time.Hour))
-	replies := n.at(0, semaphore.Resize{Key: "k", Capacity: 2 * crowd}, acquire("new", 1, 0, 0))
+	replies := n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2 * crowd)}, acquire("new", 1, 0, 0))
 	wantNil(t, replies[1:])
 }
 
@@ -110,7 +110,7 @@ func TestChangingLimitsDoesNotStallALongQueue(t *testing.T) {
 	// Each entry changes the limits again, and comes after the leases have expired.
 	for second := range int64(20) {
 		before := n.s.Stats()
-		n.at(1000*(second+1), semaphore.Resize{Key: "k", Capacity: 2}, semaphore.Resize{Key: "k", Capacity: 1})
+		n.at(1000*(second+1), semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2)}, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(1)})
 		if after := n.s.Stats(); after.Expired == before.Expired || after.Granted == before.Granted {
 			t.Fatalf("second %d: got %+v after %+v, want an expiry and a grant", second, after, before)
 		}
@@ -123,7 +123,7 @@ func TestChangingLimitsDoesNotStallALongQueue(t *testing.T) {
 func TestSecondChangeOfLimitsReachesTheReviewedWaiters(t *testing.T) {
 	n := withCrowd(t, 0, acquire("", 2, 0, time.Hour))
 	n.s.budgets = budgets{requests: 4}
-	n.at(0, semaphore.Pause{Key: "k", Duration: time.Hour}, semaphore.Resize{Key: "k", Capacity: 2})
+	n.at(0, semaphore.Pause{Key: "k", Duration: time.Hour}, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2)})
 	n.at(0, semaphore.SetGroup{Key: "k", Limit: semaphore.OptionalInt{Set: true, Value: 1}})
 
 	for n.hasBacklog() {
@@ -145,7 +145,7 @@ func TestLowerLimitsApplyBeforeTheReviewEnds(t *testing.T) {
 	n.s.budgets = budgets{sweep: 32, requests: 32, eachRequest: 8}
 
 	limit := semaphore.Settings{GroupLimit: semaphore.OptionalInt{Set: true, Value: 2}}
-	n.at(0, semaphore.Resize{Key: "k", Capacity: 100, Settings: limit})
+	n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(100), Settings: limit})
 	n.at(0)
 	if holders := n.s.Stats().Holders; holders != 4 || !n.hasBacklog() {
 		t.Errorf("got %d holders, want two for each group while the review goes on", holders)
@@ -167,7 +167,7 @@ func TestBacklogDoesNotDelayOtherSemaphores(t *testing.T) {
 
 	n = withCrowd(t, 0, acquire("", 1, 0, time.Hour))
 	n.at(0, quiet("a"), quiet("b"))
-	n.at(0, semaphore.Resize{Key: "k", Capacity: crowd}, semaphore.Release{Key: "quiet", Holder: "a"})
+	n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(crowd)}, semaphore.Release{Key: "quiet", Holder: "a"})
 	if !slices.Contains(n.granted(), "b") {
 		t.Error("the release did not serve b after another request had used up the budget")
 	}
@@ -184,7 +184,7 @@ func TestLossTakesEffectBeforeTheWaitersAreMarked(t *testing.T) {
 	// The loss does not concern a waiter that was resumed since.
 	n.process = 2
 	wantQueued(t, n.at(0, last))
-	n.at(0, semaphore.Resize{Key: "k", Capacity: crowd})
+	n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(crowd)})
 	granted := n.granted()
 	for n.hasBacklog() {
 		n.at(1000)

@@ -12,7 +12,7 @@ import (
 
 func TestOnlyRequestsThatChangeSomethingAreReported(t *testing.T) {
 	create := semaphore.Create{Key: "k", Capacity: 2, User: "u"}
-	resize := semaphore.Resize{Key: "k", Capacity: 3, User: "u"}
+	resize := semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(3), User: "u"}
 	setGroup := semaphore.SetGroup{Key: "k", Group: "g", Limit: semaphore.SomeInt(0), User: "u"}
 	pause := semaphore.Pause{Key: "k", Duration: time.Minute, HasGroup: true, User: "u"}
 	resume := semaphore.Pause{Key: "k", HasGroup: true, User: "u"}

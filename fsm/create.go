@@ -39,13 +39,23 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 		}
 	}
 	s.lastToken = max(s.lastToken, req.MinToken)
-	if sem.rec.implicit {
-		before := sem.setup()
-		s.confirm(sem, req.Settings.Idle)
-		s.revise(sem)
-		s.schedule(sem)
-		s.reportSetup(semaphore.Change{Kind: semaphore.ChangeResized, Key: req.Key, User: req.User, Before: before, After: sem.setup()})
+
+	// With IFABSENT, the request may name another capacity than the clients'. No operator has chosen theirs then.
+	setsCapacity := sem.rec.fromClients && req.Capacity == sem.rec.capacity
+	if !setsCapacity && !sem.rec.implicit {
+		return semaphore.Reply{}
 	}
+
+	before := sem.setup()
+	if setsCapacity {
+		s.setCapacity(sem, req.Capacity)
+	}
+	if sem.rec.implicit {
+		s.confirm(sem, req.Settings.Idle)
+	}
+	s.revise(sem)
+	s.reportSetup(semaphore.Change{Kind: semaphore.ChangeResized, Key: req.Key, User: req.User, Before: before, After: sem.setup()})
+	s.schedule(sem)
 	return semaphore.Reply{}
 }
 
@@ -69,12 +79,11 @@ func (r *record) checkMatches(req *semaphore.Create) *semaphore.Error {
 	return req.Conflict(r.capacity, stored)
 }
 
-// confirm turns an implicit semaphore, which an Acquire has created, into one that behaves as if it came from
-// SEM.CREATE. idle replaces the default IDLE. If idle is unset, the semaphore is never removed for being unused.
+// confirm is for an implicit semaphore that an operator has changed. It replaces the default IDLE, which would delete
+// that change, by idle. If idle is unset, the semaphore is never removed for being unused.
 func (s *State) confirm(sem *semState, idle semaphore.OptionalDuration) {
 	rec := s.mutable(sem)
 	rec.implicit = false
-	rec.provisional = false
 	rec.unusedSince = s.now
 
 	settings := rec.settings.Value()
@@ -105,9 +114,9 @@ func (s *State) findToChange(key string, revision int64) (*semState, *semaphore.
 	return sem, nil
 }
 
-// resize changes the capacity and the given settings. Holders keep their permits.
+// resize changes the capacity and the settings that are given. Holders keep their permits.
 func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
-	if err := checkCapacity(req.Capacity); err != nil {
+	if err := checkCapacity(req.Capacity.Value); err != nil {
 		return reject(err)
 	}
 	sem, err := s.findToChange(req.Key, req.IfRevision)
@@ -124,11 +133,14 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 
 	// If a limit goes down, a waiter may be asking for more permits than it can ever get, and must be rejected. The
 	// same can happen when the capacity rises from 0, because capacity 0 accepts waiters of any size.
-	limitsMayBeLower := req.Capacity < sem.rec.capacity || sem.rec.capacity == 0 || policyOf(settings) != sem.rec.policy()
+	capacityMayBeLower := req.Capacity.Set && (req.Capacity.Value < sem.rec.capacity || sem.rec.capacity == 0)
+	limitsMayBeLower := capacityMayBeLower || policyOf(settings) != sem.rec.policy()
 
 	before := sem.setup()
 	rec := s.mutable(sem)
-	rec.capacity = req.Capacity
+	if req.Capacity.Set {
+		s.setCapacity(sem, req.Capacity.Value)
+	}
 	s.setSettings(sem, settings)
 	s.revise(sem)
 	if rec.implicit {

@@ -58,7 +58,7 @@ func TestShrinkingKeepsExistingGrants(t *testing.T) {
 	for _, holder := range []string{"a", "b", "c", "d", "e"} {
 		n.grant(n.at(0, acquire(holder, 1, 0, 0)))
 	}
-	got := n.one(n.at(1, semaphore.Resize{Key: "k", Capacity: 2}))
+	got := n.one(n.at(1, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2)}))
 	if want := (semaphore.Usage{Capacity: 2, InUse: 5}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -82,7 +82,7 @@ func TestGrowingServesTheOldestInOrder(t *testing.T) {
 	for _, holder := range []string{"a", "b", "c"} {
 		wantQueued(t, n.at(0, acquire(holder, 1, 0, time.Minute)))
 	}
-	n.at(1, semaphore.Resize{Key: "k", Capacity: 2})
+	n.at(1, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2)})
 	if got := n.granted(); len(got) != 2 || got[0] != "a" || got[1] != "b" {
 		t.Errorf("got grants to %v, want a and b", got)
 	}
@@ -94,11 +94,11 @@ func TestShrinkingRejectsOversizedWaiters(t *testing.T) {
 	n.grant(n.at(0, acquire("a", 5, 0, 0)))
 	n.at(0, acquire("small", 2, 0, time.Minute))
 	n.at(0, acquire("large", 4, 0, time.Minute))
-	n.at(1, semaphore.Resize{Key: "k", Capacity: 0})
+	n.at(1, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(0)})
 	if len(n.events) != 0 {
 		t.Fatalf("got %+v, want no waiter rejected by a pause", n.events)
 	}
-	n.at(2, semaphore.Resize{Key: "k", Capacity: 3})
+	n.at(2, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(3)})
 	if len(n.events) != 1 || !errors.Is(n.events[0].Reply.Err, &semaphore.Error{Code: semaphore.CodeTooMany}) {
 		t.Errorf("got %+v, want TOOMANY for one", n.events)
 	}

@@ -90,7 +90,7 @@ func mixedRequests(i int) []semaphore.Request {
 		semaphore.Acquire{Key: "k2", Holder: name(i), Permits: 1, Lease: ms(2), Wait: ms(5)},
 		semaphore.Acquire{Key: "k2", Holder: name(i + 1), Permits: 1, Lease: ms(2), Wait: ms(5)},
 		semaphore.Acquire{Key: "k2", Holder: name(i + 1), Permits: 1, Lease: ms(2), Wait: ms(9)},
-		semaphore.Resize{Key: "k2", Capacity: int64(1 + i%2)},
+		semaphore.Resize{Key: "k2", Capacity: semaphore.SomeInt(int64(1 + i%2))},
 		semaphore.Acquire{Key: name(i % 50), Holder: "h", Permits: 1, Lease: ms(3), Create: true, Capacity: 1},
 		semaphore.Delete{Key: name((i + 25) % 50), Force: true},
 	}

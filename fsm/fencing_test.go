@@ -181,7 +181,7 @@ func (f *fencing) resize(capacity int64) {
 	if capacity > int64(len(f.rows.rows)) {
 		f.rows.resize(capacity, f.info().LastToken)
 	}
-	f.do(semaphore.Resize{Key: "k", Capacity: capacity})
+	f.do(semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(capacity)})
 }
 
 // trim deletes the rows that are not needed any more.

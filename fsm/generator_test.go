@@ -321,7 +321,7 @@ func (g *generator) request() semaphore.Request {
 	case d <= 90:
 		return semaphore.Create{Key: g.key(), Capacity: int64(g.n(0, 4)), Settings: g.settings(), MinToken: token, IfAbsent: g.chance(30)}
 	case d <= 97:
-		return semaphore.Resize{Key: g.key(), Capacity: int64(g.n(0, 5)), Settings: g.settings()}
+		return semaphore.Resize{Key: g.key(), Capacity: semaphore.SomeInt(int64(g.n(0, 5))), Settings: g.settings()}
 	case d <= 98:
 		return semaphore.Reconcile{Key: g.key()}
 	case d <= 99:

@@ -120,7 +120,7 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 
 	before := sem.groupSetup(req.Group)
 	if sem.rec.implicit {
-		s.confirm(sem, semaphore.OptionalDuration{}) // the default IDLE would delete the override
+		s.confirm(sem, semaphore.OptionalDuration{})
 	}
 
 	s.overrideGroup(sem, req)

@@ -55,17 +55,18 @@ func (s *State) position(req *semaphore.Position) semaphore.Reply {
 func (s *State) info(sem *semState) *semaphore.Info {
 	rec := sem.rec
 	info := &semaphore.Info{
-		Name:        rec.name,
-		Usage:       sem.usage(),
-		Excess:      max(0, sem.inUse-rec.capacity),
-		Quarantined: sem.quarantined,
-		FencingRows: max(rec.capacity, sem.slots.top),
-		Holders:     int64(sem.grants.len()),
-		LastToken:   rec.lastToken,
-		MinToken:    s.lastToken,
-		Revision:    rec.revision,
-		Settings:    rec.settings.Value(),
-		Counters:    rec.counters.public(),
+		Name:           rec.name,
+		Usage:          sem.usage(),
+		CapacitySource: sem.capacitySource(),
+		Excess:         max(0, sem.inUse-rec.capacity),
+		Quarantined:    sem.quarantined,
+		FencingRows:    max(rec.capacity, sem.slots.top),
+		Holders:        int64(sem.grants.len()),
+		LastToken:      rec.lastToken,
+		MinToken:       s.lastToken,
+		Revision:       rec.revision,
+		Settings:       rec.settings.Value(),
+		Counters:       rec.counters.public(),
 	}
 	if sem.grants.len() > 0 {
 		if next := sem.grants.first().deadline(); next != never {

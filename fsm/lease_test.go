@@ -18,7 +18,7 @@ func pastMaxHold(t *testing.T, settings semaphore.Settings) (n *node, token int6
 	g := n.grant(n.at(0, acquire("a", 1, semaphore.Persist, 0)))
 	wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
 	settings.MaxHold = semaphore.Some(ms(100))
-	n.at(100, semaphore.Resize{Key: "k", Capacity: 1, Settings: settings})
+	n.at(100, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(1), Settings: settings})
 	return n, g.Token
 }
 

@@ -276,7 +276,7 @@ func TestFullStateRejectsWhatGrows(t *testing.T) {
 		semaphore.Acquire{Key: "k", Holder: "waits", Permits: 1, Wait: time.Hour, NewToken: true, Owner: "longer"},
 		semaphore.Create{Key: "new"},
 		semaphore.SetGroup{Key: "k", Group: "new", Limit: semaphore.SomeInt(1)},
-		semaphore.Resize{Key: "k", Capacity: 1, Settings: semaphore.Settings{GroupLimit: semaphore.SomeInt(1)}},
+		semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(1), Settings: semaphore.Settings{GroupLimit: semaphore.SomeInt(1)}},
 	} {
 		n := fullNode(t)
 		wantCode(t, n.at(0, request), semaphore.CodeOOM)
@@ -315,7 +315,7 @@ func TestFullStateServesItsHolders(t *testing.T) {
 	}
 
 	wantNumber(t, n.at(0, semaphore.Renew{Key: "k", Holder: "held", Lease: time.Second}), 1000)
-	n.one(n.at(0, semaphore.Resize{Key: "free", Capacity: 2}))
+	n.one(n.at(0, semaphore.Resize{Key: "free", Capacity: semaphore.SomeInt(2)}))
 	wantNumber(t, n.at(0, release("held")), 1)
 	if got := n.granted(); !slices.Equal(got, []string{"waits"}) {
 		t.Errorf("got %v granted, want the waiter", got)

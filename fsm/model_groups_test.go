@@ -180,7 +180,7 @@ func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
 	}
 	s.scheduled = true
 	if s.implicit {
-		s.implicit, s.provisional, s.set.Idle = false, false, semaphore.OptionalDuration{}
+		s.implicit, s.set.Idle = false, semaphore.OptionalDuration{}
 	}
 	g := s.group(q.Group)
 	if q.Reset || q.Limit.Set {

@@ -76,6 +76,9 @@ func (m *model) info(s *modelSem) *semaphore.Info {
 		Name: s.name, Usage: s.usage(), Holders: int64(len(s.grants)), Waiters: int64(len(s.queue)),
 		LastToken: s.lastToken, MinToken: m.lastToken, Revision: s.revision, Settings: s.set, Counters: s.counters, FencingRows: s.capacity,
 	}
+	if s.provisional {
+		info.CapacitySource = semaphore.CapacityFromClients
+	}
 	info.Excess = max(0, info.InUse-info.Capacity)
 	info.Quarantined = int64(len(s.taken())) - info.InUse
 	for _, slot := range s.taken() {

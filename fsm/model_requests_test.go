@@ -473,9 +473,15 @@ func (m *model) create(s *modelSem, q semaphore.Create) semaphore.Reply {
 		return code(semaphore.CodeConflict)
 	}
 	m.lastToken = max(m.lastToken, q.MinToken)
-	if s.implicit {
-		s.implicit, s.provisional, s.set.Idle, s.unusedSince = false, false, q.Settings.Idle, m.now
+	setsCapacity := s.provisional && q.Capacity == s.capacity
+	if s.implicit || setsCapacity {
 		m.revise(s)
+	}
+	if s.implicit {
+		s.implicit, s.set.Idle, s.unusedSince = false, q.Settings.Idle, m.now
+	}
+	if setsCapacity {
+		s.provisional = false
 	}
 	return semaphore.Reply{}
 }
@@ -489,9 +495,12 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 		return code(semaphore.CodeOOM)
 	}
 	s.scheduled = s.scheduled || needsScheduler(set)
-	s.set, s.capacity = set, q.Capacity
+	s.set = set
+	if q.Capacity.Set {
+		s.capacity, s.provisional = q.Capacity.Value, false
+	}
 	if s.implicit {
-		s.implicit, s.provisional, s.set.Idle = false, false, q.Settings.Idle
+		s.implicit, s.set.Idle = false, q.Settings.Idle
 	}
 	if q.Settings.Idle.Set || q.Settings.Rate.Set || q.Settings.Budget.Set {
 		s.unusedSince = m.now

@@ -337,7 +337,11 @@ func askedLease(d time.Duration) int64 {
 }
 
 func (m *model) describe(s *modelSem, g *modelGrant, t semaphore.Ticket, replayed bool) *semaphore.Grant {
-	return &semaphore.Grant{Holder: g.holder, Token: g.token, Slots: asRanges(g.slots), Lease: m.remaining(g.end), Reason: s.reason(g), Replayed: replayed, Reissued: g.fresh && !replayed, Ticket: t}
+	granted := &semaphore.Grant{Holder: g.holder, Token: g.token, Slots: asRanges(g.slots), Lease: m.remaining(g.end), Reason: s.reason(g), Replayed: replayed, Reissued: g.fresh && !replayed, Ticket: t}
+	if !s.provisional {
+		granted.OperatorCapacity = s.capacity
+	}
+	return granted
 }
 
 func (m *model) remaining(end int64) time.Duration {

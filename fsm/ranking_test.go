@@ -127,7 +127,7 @@ func TestPassingOverManyGroupsIsSpreadOverEntries(t *testing.T) {
 
 	// Without the rate, all groups have to move to the order by share before the next grant.
 	off := semaphore.Settings{Rate: semaphore.NewRate(0, 0, 0)}
-	n.at(0, semaphore.Resize{Key: "k", Capacity: groups + 1, Settings: off})
+	n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(groups + 1), Settings: off})
 	entries := 1
 	for ; n.hasBacklog(); entries++ {
 		n.at(0)

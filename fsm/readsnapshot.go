@@ -253,8 +253,6 @@ func (s *State) checkHeader(h *semaphoreHeader) error {
 		return errors.New("review without waiters")
 	case !h.reviewing && (h.reviewAgain || h.reviewed != 0):
 		return errors.New("progress without a review")
-	case h.provisional && !h.implicit:
-		return errors.New("provisional but confirmed")
 	case needsScheduler && h.scheduler == nil:
 		return errors.New("missing scheduler")
 	case h.scheduler == nil:

@@ -24,7 +24,7 @@ func sampleState(t testing.TB) *State {
 	applyAll(t, s, 1, sampleRequests()...)
 	applyAll(t, s, 1_500_000, acquire("late", 1, 0, time.Hour), acquire("last", 2, 0, time.Hour))
 	rate := semaphore.NewRate(1, time.Minute, 0)
-	applyAll(t, s, 1_500_000, semaphore.Resize{Key: "m", Capacity: 3, Settings: semaphore.Settings{Rate: rate, Budget: semaphore.NewBudget(9, time.Minute, 0)}},
+	applyAll(t, s, 1_500_000, semaphore.Resize{Key: "m", Capacity: semaphore.SomeInt(3), Settings: semaphore.Settings{Rate: rate, Budget: semaphore.NewBudget(9, time.Minute, 0)}},
 		semaphore.SetGroup{Key: "m", Group: "g", Limit: semaphore.SomeInt(2), Weight: semaphore.SomeInt(2)},
 		semaphore.Acquire{Key: "m", Holder: "a", Owner: "p1", Group: "g", Permits: 1, Cost: 3},
 		semaphore.Pause{Key: "m", Duration: time.Hour, Group: "paused", HasGroup: true},

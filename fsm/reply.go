@@ -120,6 +120,7 @@ func appendGrant(dst []byte, g *semaphore.Grant) []byte {
 	dst = appendBool(dst, g.Reissued)
 	dst = appendTicket(dst, g.Ticket)
 	dst = binary.AppendUvarint(dst, g.Arrival)
+	dst = binary.AppendVarint(dst, g.OperatorCapacity)
 
 	dst = binary.AppendUvarint(dst, uint64(len(g.Slots)))
 	for _, slots := range g.Slots {
@@ -139,6 +140,8 @@ func (r *reader) grant() *semaphore.Grant {
 		Reissued: r.bool(),
 		Ticket:   r.ticket(),
 		Arrival:  r.uvar(),
+
+		OperatorCapacity: r.svar(),
 	}
 	for n := r.uvar(); n > 0 && r.err == nil; n-- {
 		g.Slots = append(g.Slots, semaphore.Range{First: r.svar(), Last: r.svar()})

@@ -27,7 +27,7 @@ func everyRequest() []semaphore.Request {
 		semaphore.Cancel{Key: "k", Holder: "h"},
 		semaphore.Check{Key: "k", Holder: "h", Token: 7},
 		semaphore.Reconcile{Key: "k", Adopt: true, Capacity: 4},
-		semaphore.Resize{Key: "\x00\xff\r\n{}", Capacity: 2, Settings: all},
+		semaphore.Resize{Key: "\x00\xff\r\n{}", Capacity: semaphore.SomeInt(2), Settings: all},
 		semaphore.Inspect{Key: "k"},
 		semaphore.Holders{Key: "k", Cursor: 1<<64 - 1, Count: 10},
 		semaphore.Waiters{Key: "k", Cursor: 3, Count: 11},

@@ -168,7 +168,7 @@ func TestHeldPermitsPreventARestoreUnlessItIsForced(t *testing.T) {
 func TestRestoreDoesNotBringBackARevision(t *testing.T) {
 	n := withKey(t, "k")
 	file := backupOf(t, n.s)
-	late := semaphore.Resize{Key: "k", Capacity: 100, IfRevision: n.info(0, "k").Revision}
+	late := semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(100), IfRevision: n.info(0, "k").Revision}
 	n.one(n.at(0, late))
 
 	wantNumber(t, n.at(0, n.begin(0, requestsOf(t, file, "id", false))), 1)
@@ -402,7 +402,7 @@ func TestSummaryCannotHideSemaphoresFromTheLimit(t *testing.T) {
 // contents describes what a backup must preserve.
 func contents(s *State) (lines []string) {
 	for _, rec := range s.records.Values() {
-		lines = append(lines, fmt.Sprint(rec.name, rec.capacity, rec.settings.Value(), rec.implicit, rec.provisional, rec.counters,
+		lines = append(lines, fmt.Sprint(rec.name, rec.capacity, rec.settings.Value(), rec.implicit, rec.fromClients, rec.counters,
 			rec.lastToken, rec.quarantinedItems(), s.byName.get(rec.name).usesGroups()))
 		for g := range rec.grants.all {
 			lines = append(lines, fmt.Sprint(g.message()))

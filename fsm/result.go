@@ -113,5 +113,7 @@ func (s *State) describe(sem *semState, g *grant, ticket semaphore.Ticket) *sema
 		Reason:   sem.rec.leaseReason(g.granted, g.end, g.length),
 		Reissued: g.origin == originReissue && g.answers(ticket),
 		Ticket:   ticket,
+
+		OperatorCapacity: sem.operatorCapacity(),
 	}
 }

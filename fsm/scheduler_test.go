@@ -144,7 +144,7 @@ func (g *generator) busyRequest(s *modelSem, unit bool) semaphore.Request {
 		return a
 	case d < 93:
 		settings := g.policy(semaphore.Settings{Quarantine: semaphore.Some(ms(10))})
-		return semaphore.Resize{Key: "k", Capacity: int64(g.n(0, 12)), Settings: settings}
+		return semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(int64(g.n(0, 12))), Settings: settings}
 	case d < 95:
 		return g.pause("k")
 	}

@@ -293,10 +293,8 @@ type storedSemaphore struct {
 	lastArrival uint64 `msg:"7"`
 	// implicit means that an Acquire created the semaphore, and no Create, Resize or SetGroup has confirmed it.
 	implicit bool `msg:"8"`
-	// provisional means that the capacity is the CAPACITY of the Acquire that created the semaphore, as opposed to
-	// that of a template. See semaphore.Acquire.Capacity for the effect.
-	// Invariant: a provisional semaphore is implicit.
-	provisional bool `msg:"9"`
+	// fromClients means that no operator has set the capacity. See capacity.go.
+	fromClients bool `msg:"9"`
 	// revision is semaphore.Info.Revision.
 	revision int64 `msg:"15"`
 

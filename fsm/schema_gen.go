@@ -452,8 +452,8 @@ func packSemaphoreHeader(b []byte, v *semaphoreHeader) []byte {
 	if v.storedSemaphore.implicit {
 		b = msgp.AppendBool(m.key(b, "\xa18"), v.storedSemaphore.implicit)
 	}
-	if v.storedSemaphore.provisional {
-		b = msgp.AppendBool(m.key(b, "\xa19"), v.storedSemaphore.provisional)
+	if v.storedSemaphore.fromClients {
+		b = msgp.AppendBool(m.key(b, "\xa19"), v.storedSemaphore.fromClients)
 	}
 	if v.storedSemaphore.revision != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa215"), v.storedSemaphore.revision)
@@ -514,7 +514,7 @@ func unpackSemaphoreHeader(u *unpacker) (v semaphoreHeader) {
 		case "8":
 			v.storedSemaphore.implicit = u.bool()
 		case "9":
-			v.storedSemaphore.provisional = u.bool()
+			v.storedSemaphore.fromClients = u.bool()
 		case "15":
 			v.storedSemaphore.revision = u.int64()
 		case "10":
@@ -1043,8 +1043,8 @@ func packSemaphoreResize(b []byte, v *semaphore.Resize) []byte {
 	if v.Key != "" {
 		b = msgp.AppendString(m.key(b, "\xa3Key"), v.Key)
 	}
-	if v.Capacity != 0 {
-		b = msgp.AppendInt64(m.key(b, "\xa8Capacity"), v.Capacity)
+	if v.Capacity != (semaphore.OptionalInt{}) {
+		b = packSemaphoreOptionalInt(m.key(b, "\xa8Capacity"), &v.Capacity)
 	}
 	if v.Settings != (semaphore.Settings{}) {
 		b = packSemaphoreSettings(m.key(b, "\xa8Settings"), &v.Settings)
@@ -1064,7 +1064,7 @@ func unpackSemaphoreResize(u *unpacker) (v semaphore.Resize) {
 		case "Key":
 			v.Key = u.string()
 		case "Capacity":
-			v.Capacity = u.int64()
+			v.Capacity = unpackSemaphoreOptionalInt(u)
 		case "Settings":
 			v.Settings = unpackSemaphoreSettings(u)
 		case "User":
@@ -1692,6 +1692,9 @@ func packSemaphoreInfo(b []byte, v *semaphore.Info) []byte {
 	if v.Usage != (semaphore.Usage{}) {
 		b = packSemaphoreUsage(m.key(b, "\xa5Usage"), &v.Usage)
 	}
+	if v.CapacitySource != 0 {
+		b = msgp.AppendUint64(m.key(b, "\xaeCapacitySource"), uint64(v.CapacitySource))
+	}
 	if v.Excess != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa6Excess"), v.Excess)
 	}
@@ -1762,6 +1765,8 @@ func unpackSemaphoreInfo(u *unpacker) (v semaphore.Info) {
 			v.Name = u.string()
 		case "Usage":
 			v.Usage = unpackSemaphoreUsage(u)
+		case "CapacitySource":
+			v.CapacitySource = semaphore.CapacitySource(u.uint64())
 		case "Excess":
 			v.Excess = u.int64()
 		case "Quarantined":

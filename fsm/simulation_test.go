@@ -312,7 +312,7 @@ func TestSimulatedLeadEndsWhenTheRateIsRaised(t *testing.T) {
 	sim.start(0, 4, workload{group: "early"})
 	sim.start(time.Second, 4, workload{group: "late"})
 	sim.at(2*time.Second, func() {
-		sim.batch = append(sim.batch, semaphore.Resize{Key: "k", Capacity: 1000, Settings: withRate(20, time.Second)})
+		sim.batch = append(sim.batch, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(1000), Settings: withRate(20, time.Second)})
 	})
 	sim.run(12 * time.Second)
 	sim.want("grants of the group that was a day ahead", sim.count("early"), 95, 105)

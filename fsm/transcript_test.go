@@ -170,7 +170,7 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 	case "create", "resize":
 		capacity, o := parseOptions(t, []string{"capacity", f[2]}), parseOptions(t, f[3:])
 		if verb == "resize" {
-			return semaphore.Resize{Key: key, Capacity: capacity.number("capacity"), Settings: o.settings()}
+			return semaphore.Resize{Key: key, Capacity: semaphore.SomeInt(capacity.number("capacity")), Settings: o.settings()}
 		}
 		return semaphore.Create{Key: key, Capacity: capacity.number("capacity"), Settings: o.settings(), MinToken: o.number("mintoken"), IfAbsent: o.has("ifabsent")}
 	case "delete":

@@ -52,7 +52,7 @@ func CheckRequest(request semaphore.Request) error {
 	case semaphore.Create:
 		capacity = r.Capacity
 	case semaphore.Resize:
-		capacity = r.Capacity
+		capacity = r.Capacity.Value
 	}
 	if capacity > script.MaxCapacity {
 		return semaphore.Errorf(semaphore.CodeInvalid, "the capacity must be 0 to %d in Redis mode, not %d", script.MaxCapacity, capacity)

@@ -22,7 +22,7 @@ func TestGroupsAreRejectedAndChangeNothing(t *testing.T) {
 		{"a template with groups", semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Template: &semaphore.Template{Settings: groupLimit}}},
 		{"GROUP", semaphore.Pause{Key: "k", Duration: time.Hour, HasGroup: true}},
 		{"GROUPLIMIT", semaphore.Create{Key: "other", Settings: groupLimit}},
-		{"GROUPLIMIT", semaphore.Resize{Key: "k", Capacity: 2, Settings: groupLimit}},
+		{"GROUPLIMIT", semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2), Settings: groupLimit}},
 		{"SEM.GROUP", semaphore.SetGroup{Key: "k", Reset: true}},
 		{"SEM.GROUPS", semaphore.Groups{Key: "k", Count: 1}},
 	} {

@@ -62,6 +62,9 @@ type Grant struct {
 	// Arrival records the request's place in the queue, and is 0 if the request did not wait. Only the backend
 	// interprets it: Revoke uses it to give the holder its position back.
 	Arrival uint64
+	// OperatorCapacity is the capacity if an operator has set it, and otherwise 0. It tells a client that its
+	// Acquire.Capacity was overruled.
+	OperatorCapacity int64
 }
 
 // Revocable reports whether the permits may be freed if this reply does not reach its client. They may not if the
@@ -116,10 +119,28 @@ type Usage struct {
 	Available int64 // neither in use nor quarantined
 }
 
+// CapacitySource says who sets the capacity of a semaphore. See Acquire.Capacity.
+type CapacitySource uint8
+
+// The sources of a capacity.
+const (
+	CapacityFromOperator CapacitySource = iota // a Create, a Resize, a Template, or the adoption of keys in Redis
+	CapacityFromClients                        // Acquire.Capacity
+)
+
+// String returns the name of the source on the wire.
+func (s CapacitySource) String() string {
+	if s == CapacityFromClients {
+		return "clients"
+	}
+	return "operator"
+}
+
 // Info describes a semaphore.
 type Info struct {
 	Name string
 	Usage
+	CapacitySource  CapacitySource
 	Excess          int64 // permits in use beyond the capacity, after a Resize down
 	Quarantined     int64 // permits out of circulation after their lease expired
 	Missing         int64 // permits that are neither free nor held (Redis mode)

@@ -13,8 +13,8 @@ type Request interface {
 
 // Create creates a semaphore, or succeeds if it already exists with the given capacity and settings.
 //
-// If the semaphore is implicit, Create confirms it: its capacity is no longer provisional (see Acquire.Capacity), and
-// Settings.Idle replaces Limits.DefaultIdle. If Settings.Idle is unset, the semaphore is then kept forever.
+// If the semaphore is implicit, Create confirms it: Settings.Idle replaces Limits.DefaultIdle. If Settings.Idle is
+// unset, the semaphore is then kept forever. If clients have set the same capacity, it is an operator's from now on.
 type Create struct {
 	Key      string
 	Capacity int64
@@ -121,11 +121,11 @@ type Reconcile struct {
 	Capacity int64
 }
 
-// Resize changes the capacity, and the settings that are given. Like Create, it confirms an implicit semaphore, which
+// Resize changes the capacity and the settings that are given. Like Create, it confirms an implicit semaphore, which
 // removes the default IDLE. An IDLE that an earlier Create or Resize has set stays in force.
 type Resize struct {
 	Key      string
-	Capacity int64
+	Capacity OptionalInt // if set, the capacity is an operator's from now on
 	Settings Settings
 	User     string // the sender, for Change.User
 
@@ -135,7 +135,7 @@ type Resize struct {
 }
 
 // SetGroup overrides the settings of one group (SEM.GROUP). An unset field keeps its current value.
-// Like Create, it confirms an implicit semaphore, which removes the default IDLE.
+// Like Create, it confirms an implicit semaphore, which removes the default IDLE. It does not set the capacity.
 type SetGroup struct {
 	Key    string
 	Group  string

@@ -72,6 +72,14 @@ func (p *parser) nextOption() bool {
 	return false
 }
 
+// atValue reports whether there is a next argument, and it is not a keyword of the command. It is for an optional value.
+func (p *parser) atValue() bool {
+	if len(p.args) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(p.call.cmd.options, func(option string) bool { return isKeyword(p.args[0], option) })
+}
+
 // accept reads the next argument if it is the keyword, and reports whether it was. It is for a keyword that belongs to
 // the current option, and so may occur again after another option.
 func (p *parser) accept(keyword string) bool {

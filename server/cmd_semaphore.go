@@ -59,8 +59,8 @@ func managementCommands() []*command {
 			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // it raises other semaphores' tokens too
 			summary:    "Creates a semaphore, or confirms that it exists with these settings.",
 			reply:      "`OK`, or `CONFLICT` if it exists with other settings."},
-		{name: "sem.resize", usage: "key capacity" + settings + revisionUsage, flags: flagWrite, parse: parseResize,
-			summary: "Changes the capacity and settings of a semaphore.",
+		{name: "sem.resize", usage: "key [capacity]" + settings + revisionUsage, flags: flagWrite, parse: parseResize,
+			summary: "Changes the capacity or the settings of a semaphore.",
 			reply:   "`[capacity, in_use, available]`"},
 		{name: "sem.pause", usage: "key ms [GROUP group]" + revisionUsage, flags: flagWrite | flagFast, parse: parsePause,
 			summary: "Stops all grants, or those of one group, for a time, and keeps the queue. A shorter pause does not end a longer one, but 0 resumes.",

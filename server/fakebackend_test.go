@@ -110,7 +110,7 @@ func (f *fakeBackend) executeOn(s *fakeSem, q semaphore.Request) (any, error) {
 		g := s.holders[q.Holder]
 		return semaphore.Number(oneIf(g != nil && g.Token == q.Token)), nil
 	case semaphore.Resize:
-		s.capacity = q.Capacity
+		s.capacity = q.Capacity.Value
 		return f.usage(s), nil
 	case semaphore.Inspect:
 		return &semaphore.Info{Name: q.Key, Usage: f.usage(s), Waiters: int64(len(s.queue)), Settings: s.settings, LastToken: f.token}, nil

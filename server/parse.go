@@ -155,7 +155,10 @@ func parseCreate(p *parser) semaphore.Request {
 }
 
 func parseResize(p *parser) semaphore.Request {
-	r := semaphore.Resize{Key: p.key(), Capacity: p.capacity("capacity"), User: p.user}
+	r := semaphore.Resize{Key: p.key(), User: p.user}
+	if p.atValue() {
+		r.Capacity = semaphore.SomeInt(p.capacity("capacity"))
+	}
 	for p.nextOption() {
 		switch p.option {
 		case "IFREVISION":
@@ -163,6 +166,9 @@ func parseResize(p *parser) semaphore.Request {
 		default:
 			parseSetting(p, &r.Settings)
 		}
+	}
+	if !r.Capacity.Set && r.Settings == (semaphore.Settings{}) {
+		p.failf("SEM.RESIZE needs a capacity or a setting")
 	}
 	return r
 }

@@ -47,7 +47,7 @@ func TestParse(t *testing.T) {
 		"SEM.CHECK k h 9007199254740991": semaphore.Check{Key: "k", Holder: "h", Token: semaphore.MaxCapacity},
 		"SEM.RECONCILE k":                semaphore.Reconcile{Key: "k"},
 		"SEM.RECONCILE k CAPACITY 4":     semaphore.Reconcile{Key: "k", Adopt: true, Capacity: 4},
-		"SEM.RESIZE k 9007199254740991":  semaphore.Resize{Key: "k", User: "default", Capacity: semaphore.MaxCapacity},
+		"SEM.RESIZE k 9007199254740991":  semaphore.Resize{Key: "k", User: "default", Capacity: semaphore.SomeInt(semaphore.MaxCapacity)},
 		"SEM.INFO k":                     semaphore.Inspect{Key: "k"},
 		"SEM.HOLDERS k":                  semaphore.Holders{Key: "k", Count: semaphore.DefaultCount},
 		"SEM.HOLDERS k COUNT 9999999 CURSOR 18446744073709551615": semaphore.Holders{Key: "k", Cursor: math.MaxUint64, Count: semaphore.MaxCount},
@@ -60,7 +60,7 @@ func TestParse(t *testing.T) {
 			Key: "k", Holder: "h", Permits: 1, Label: "l", Group: "g", Priority: 24 * time.Hour, MaxWaiters: 3},
 		"SEM.CREATE k 0 GROUPLIMIT 1 RATE 2 3 MAXWAITERS 0": semaphore.Create{Key: "k", User: "default", Settings: semaphore.Settings{
 			GroupLimit: semaphore.SomeInt(1), MaxWaiters: semaphore.SomeInt(0), Rate: semaphore.NewRate(2, 3*ms, 0)}},
-		"SEM.RESIZE k 0 RATE 0 0":        semaphore.Resize{Key: "k", User: "default", Settings: semaphore.Settings{Rate: semaphore.OptionalRate{Set: true}}},
+		"SEM.RESIZE k RATE 0 0":          semaphore.Resize{Key: "k", User: "default", Settings: semaphore.Settings{Rate: semaphore.OptionalRate{Set: true}}},
 		"SEM.GROUP k g LIMIT 0 WEIGHT 2": semaphore.SetGroup{Key: "k", User: "default", Group: "g", Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
 		"SEM.GROUP k g RESET":            semaphore.SetGroup{Key: "k", User: "default", Group: "g", Reset: true},
 		"SEM.GROUPS k CURSOR 4 COUNT 2":  semaphore.Groups{Key: "k", Cursor: 4, Count: 2},
@@ -72,7 +72,7 @@ func TestParse(t *testing.T) {
 		"SEM.RELEASE k h COST 9223372036854775807":  semaphore.Release{Key: "k", Holder: "h", Cost: semaphore.SomeInt(semaphore.MaxAmount)},
 		"SEM.CREATE k 0 RATE 2 3 BURST 4 BUDGET 5 6 burst 7": semaphore.Create{Key: "k", User: "default", Settings: semaphore.Settings{
 			Rate: semaphore.NewRate(2, 3*ms, 4), Budget: semaphore.NewBudget(5, 6*ms, 7)}},
-		"SEM.RESIZE k 0 BUDGET 1000000000000 2678400000 RATE 2 3 BURST 4": semaphore.Resize{Key: "k", User: "default", Settings: semaphore.Settings{
+		"SEM.RESIZE k BUDGET 1000000000000 2678400000 RATE 2 3 BURST 4": semaphore.Resize{Key: "k", User: "default", Settings: semaphore.Settings{
 			Rate: semaphore.NewRate(2, 3*ms, 4), Budget: semaphore.NewBudget(semaphore.MaxAmount, semaphore.MaxPeriod, semaphore.MaxAmount/20)}},
 		"SEM.GROUP k g RATE 0 0 BUDGET 5 6 BURST 7": semaphore.SetGroup{
 			Key: "k", User: "default", Group: "g", Rate: semaphore.OptionalRate{Set: true}, Budget: semaphore.NewBudget(5, 6*ms, 7)},

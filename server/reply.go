@@ -85,7 +85,7 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 		elements++
 	}
 	if call.withReason {
-		elements++
+		elements += 2
 	}
 	w.arrayHeader(elements)
 	w.bulk(g.Holder)
@@ -98,6 +98,7 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 	}
 	if call.withReason {
 		w.bulk(g.Reason.String())
+		w.integer(wire.OperatorCapacity(g))
 	}
 
 	if g.Revocable() {

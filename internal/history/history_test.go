@@ -175,7 +175,7 @@ func TestEventsAreInferredFromSamples(t *testing.T) {
 			f.do(semaphore.Acquire{Key: "s", Holder: holder, Permits: 1, Lease: time.Second})
 		}
 		f.Expired(semaphore.Expiry{Key: "s", Holder: "a"})
-		f.do(semaphore.Resize{Key: "s", Capacity: 5, Settings: semaphore.Settings{MaxHold: semaphore.Some(time.Second)}})
+		f.do(semaphore.Resize{Key: "s", Capacity: semaphore.SomeInt(5), Settings: semaphore.Settings{MaxHold: semaphore.Some(time.Second)}})
 		f.do(semaphore.Pause{Key: "s", Duration: time.Minute})
 		time.Sleep(2 * testInterval)
 

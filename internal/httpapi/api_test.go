@@ -435,7 +435,7 @@ func TestCachedReadsAreSharedUntilTheyExpire(t *testing.T) {
 	}
 	testutil.Until(t, "a response comes from the cache", func() bool {
 		capacity++
-		f.Do([]semaphore.Request{semaphore.Resize{Key: "s", Capacity: capacity}})
+		f.Do([]semaphore.Request{semaphore.Resize{Key: "s", Capacity: semaphore.SomeInt(capacity)}})
 		return !isCurrent()
 	})
 	f.send("GET "+sem).want(200, fmt.Sprintf(`"capacity":%d,`, capacity), "!Age-Ms")

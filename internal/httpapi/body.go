@@ -17,7 +17,7 @@ type field struct {
 }
 
 // positional marks a field that becomes a positional argument, without an option name before it. Such a field is
-// required.
+// required, unless its kind is optionalInteger.
 const positional = ""
 
 // kind is the JSON type of a field.
@@ -27,6 +27,8 @@ const (
 	text    kind = iota // a string
 	integer             // a whole number
 	boolean             // true sends the keyword alone, and false omits it
+	// optionalInteger is a positional integer that the command does not require.
+	optionalInteger
 	// secondInteger is the second argument of the previous field's option, such as ms in "RATE n ms". A body must have
 	// both fields or neither.
 	secondInteger
@@ -59,7 +61,7 @@ func arguments(body []byte, fields []field) ([]string, error) {
 				return nil, invalidf("field %q needs %q and %q", f.name, first, second)
 			}
 		}
-		if !given && f.keyword == positional {
+		if !given && f.keyword == positional && f.kind != optionalInteger {
 			return nil, invalidf("field %q is required", f.name)
 		}
 		if !given {
@@ -140,7 +142,7 @@ func (f field) translate(value json.RawMessage) ([]string, error) {
 		if err := json.Unmarshal(value, &argument); err != nil {
 			return nil, invalidf("field %q must be a string", f.name)
 		}
-	case integer, secondInteger, suboption:
+	case integer, optionalInteger, secondInteger, suboption:
 		if _, err := strconv.ParseInt(argument, 10, 64); err != nil {
 			return nil, invalidf("field %q must be an integer", f.name)
 		}

@@ -141,7 +141,7 @@ func TestFloodOfReadsDoesNotStarveOthers(t *testing.T) {
 
 // fillListing gives s holders, each of which takes about 3 KiB in a listing.
 func (f *fixture) fillListing(holders int) {
-	f.Do([]semaphore.Request{semaphore.Resize{Key: "s", Capacity: int64(holders)}})
+	f.Do([]semaphore.Request{semaphore.Resize{Key: "s", Capacity: semaphore.SomeInt(int64(holders))}})
 	for i := range holders {
 		text := fmt.Sprintf("%01000d", i)
 		f.Do([]semaphore.Request{semaphore.Acquire{Key: "s", Holder: text, Label: text, Group: text, Permits: 1, Lease: time.Hour}})

@@ -62,7 +62,7 @@ func TestScrapeLoopReadsTheBackendTwicePerSecond(t *testing.T) {
 		}
 
 		// No scrape gets a state from before its request.
-		f.Do([]semaphore.Request{semaphore.Resize{Key: "s", Capacity: 7}})
+		f.Do([]semaphore.Request{semaphore.Resize{Key: "s", Capacity: semaphore.SomeInt(7)}})
 		f.send("GET /metrics", admin).want(200, `capacity{semaphore="s"} 7`)
 	})
 }

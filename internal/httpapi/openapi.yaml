@@ -283,7 +283,7 @@ paths:
   /v1/semaphores/{name}/resize:
     post:
       operationId: resize
-      summary: Changes the capacity and the given settings (SEM.RESIZE).
+      summary: Changes the capacity or the given settings (SEM.RESIZE).
       description: An absent setting keeps its value, and 0 switches a setting off.
       parameters:
         - $ref: "#/components/parameters/name"
@@ -294,9 +294,8 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [capacity]
               properties:
-                capacity: {type: integer, format: int64}
+                capacity: {type: integer, format: int64, description: "From now on, it overrules the capacity of every acquire."}
                 lease_ms: {type: integer, format: int64, description: "Default lease."}
                 max_lease_ms: {type: integer, format: int64}
                 max_hold_ms: {type: integer, format: int64}
@@ -546,6 +545,7 @@ components:
         lease_ms: {type: integer, format: int64, description: "-1 if it never expires."}
         replayed: {type: boolean, description: "The holder already had this grant."}
         lease_reason: {$ref: "#/components/schemas/LeaseReason"}
+        operator_capacity: {type: integer, format: int64, description: "Present if an operator has set the capacity. It overrules that of the request."}
     SlotRange:
       type: object
       required: [first, last]
@@ -576,8 +576,8 @@ components:
     Semaphore:
       type: object
       required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason,
-        excess, quarantined, missing, surplus, groups, lost_node_waiters, next_expiry_ms, last_token, min_token, fencing_rows, budget_available,
-        revision, lease_ms, max_lease_ms, max_hold_ms, quarantine_ms, idle_ms, group_limit, max_waiters, rate, rate_period_ms,
+        capacity_source, excess, quarantined, missing, surplus, groups, lost_node_waiters, next_expiry_ms, last_token, min_token, fencing_rows,
+        budget_available, revision, lease_ms, max_lease_ms, max_hold_ms, quarantine_ms, idle_ms, group_limit, max_waiters, rate, rate_period_ms,
         rate_burst, budget, budget_period_ms, budget_burst,
         grants_immediate, grants_waited, refused, wait_timeouts, releases, renewals, expirations, reconciled,
         wait_ms_total, held_ms_total, cost_total]
@@ -593,6 +593,7 @@ components:
         paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
         next_start_ms: {type: integer, format: int64, description: "Until the pause, the rate and the budget allow a grant."}
         wait_reason: {$ref: "#/components/schemas/WaitReason"}
+        capacity_source: {type: string, enum: [operator, clients], description: "Who sets the capacity."}
         excess: {type: integer, format: int64, description: "Permits held beyond the capacity after shrinking."}
         quarantined: {type: integer, format: int64}
         missing: {type: integer, format: int64, description: "Permits that were lost in Redis."}

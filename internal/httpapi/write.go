@@ -101,10 +101,10 @@ func cancelWait(r *request) response {
 	return okResponse(wire.Cancellation{Canceled: isTrue(reply)})
 }
 
-// settingFields returns the fields that create and resize share.
-func settingFields() []field {
+// settingFields returns the fields that create and resize share. They differ in the kind of the capacity.
+func settingFields(capacity kind) []field {
 	fields := []field{
-		{"capacity", positional, integer},
+		{"capacity", positional, capacity},
 		{"lease_ms", "LEASE", integer},
 		{"max_lease_ms", "MAXLEASE", integer},
 		{"max_hold_ms", "MAXHOLD", integer},
@@ -129,7 +129,7 @@ func bucketFields() []field {
 }
 
 func create(r *request) response {
-	fields := append(settingFields(),
+	fields := append(settingFields(integer),
 		field{"min_token", "MINTOKEN", integer},
 		field{"if_absent", "IFABSENT", boolean},
 	)
@@ -141,7 +141,7 @@ func create(r *request) response {
 }
 
 func resize(r *request) response {
-	fields := append(settingFields(), field{"if_revision", "IFREVISION", integer})
+	fields := append(settingFields(optionalInteger), field{"if_revision", "IFREVISION", integer})
 	reply := r.doWithBody("SEM.RESIZE", fields...)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)

@@ -13,7 +13,8 @@ type Grant struct {
 	Replayed bool        `json:"replayed"`
 	Slots    []SlotRange `json:"slots"` // never nil, which JSON would show as null
 
-	LeaseReason string `json:"lease_reason,omitempty"` // see LeaseReason
+	LeaseReason      string `json:"lease_reason,omitempty"`      // see LeaseReason
+	OperatorCapacity int64  `json:"operator_capacity,omitempty"` // 0 unless an operator has set the capacity
 }
 
 // SlotRange is an inclusive range of slots.
@@ -41,9 +42,13 @@ func NewGrant(grant *semaphore.Grant) Grant {
 		Replayed: grant.Replayed,
 		Slots:    NewSlots(grant.Slots),
 
-		LeaseReason: LeaseReason(grant.Reason),
+		LeaseReason:      LeaseReason(grant.Reason),
+		OperatorCapacity: grant.OperatorCapacity,
 	}
 }
+
+// OperatorCapacity returns the last element of a grant with REASON: the capacity if an operator has set it, or None.
+func OperatorCapacity(grant *semaphore.Grant) int64 { return setting(grant.OperatorCapacity) }
 
 // LeaseReason converts the reason why a lease is short or has ended. It returns "" if there is none.
 func LeaseReason(reason semaphore.LeaseReason) string {

@@ -28,18 +28,19 @@ type Summary struct {
 // Semaphore is the reply to SEM.INFO. [semaphore.Info] explains the fields.
 type Semaphore struct {
 	Summary
-	Excess          int64 `json:"excess"`
-	Quarantined     int64 `json:"quarantined"`
-	Missing         int64 `json:"missing"`
-	Surplus         int64 `json:"surplus"`
-	Groups          int64 `json:"groups"`
-	LostNodeWaiters int64 `json:"lost_node_waiters"`
-	NextExpiryMS    int64 `json:"next_expiry_ms"` // or None
-	LastToken       int64 `json:"last_token"`
-	MinToken        int64 `json:"min_token"`
-	FencingRows     int64 `json:"fencing_rows"`
-	BudgetAvailable int64 `json:"budget_available"`
-	Revision        int64 `json:"revision"`
+	CapacitySource  string `json:"capacity_source"`
+	Excess          int64  `json:"excess"`
+	Quarantined     int64  `json:"quarantined"`
+	Missing         int64  `json:"missing"`
+	Surplus         int64  `json:"surplus"`
+	Groups          int64  `json:"groups"`
+	LostNodeWaiters int64  `json:"lost_node_waiters"`
+	NextExpiryMS    int64  `json:"next_expiry_ms"` // or None
+	LastToken       int64  `json:"last_token"`
+	MinToken        int64  `json:"min_token"`
+	FencingRows     int64  `json:"fencing_rows"`
+	BudgetAvailable int64  `json:"budget_available"`
+	Revision        int64  `json:"revision"`
 	Settings
 	Counters
 }
@@ -98,6 +99,7 @@ func NewSemaphore(info *semaphore.Info) Semaphore {
 			NextStartMS:  DelayMillis(info.NextStart),
 			WaitReason:   info.WaitReason.String(),
 		},
+		CapacitySource:  info.CapacitySource.String(),
 		Excess:          info.Excess,
 		Quarantined:     info.Quarantined,
 		Missing:         info.Missing,

@@ -104,7 +104,7 @@ func unknownSemaphoreIsReported(s *sem) {
 	for _, r := range []semaphore.Request{
 		s.request(semaphore.Acquire{Holder: "a"}),
 		s.request(semaphore.Acquire{Holder: "a", Wait: long}),
-		semaphore.Resize{Key: s.key, Capacity: 3},
+		semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(3)},
 		semaphore.Inspect{Key: s.key},
 		semaphore.Holders{Key: s.key, Count: 1},
 		semaphore.Waiters{Key: s.key, Count: 1},

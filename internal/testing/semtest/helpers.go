@@ -140,7 +140,7 @@ func (s *sem) check(g *semaphore.Grant) int64 {
 
 func (s *sem) resize(capacity int64) semaphore.Usage {
 	s.Helper()
-	return value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: capacity})
+	return value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(capacity)})
 }
 
 func (s *sem) number(r semaphore.Request) int64 {

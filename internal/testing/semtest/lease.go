@@ -200,7 +200,7 @@ func unusedSemaphoreIsRemoved(s *sem) {
 	s.create(1)
 	g := s.grant(semaphore.Acquire{Holder: "a", Lease: long})
 	// Set IDLE only now. On a slow machine it could have passed before the grant.
-	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: 1, Settings: semaphore.Settings{Idle: semaphore.Some(idle)}})
+	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(1), Settings: semaphore.Settings{Idle: semaphore.Some(idle)}})
 	s.sleep(2 * idle)
 	s.wantUsage(1, 0, 0)
 

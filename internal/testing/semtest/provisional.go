@@ -13,6 +13,7 @@ func provisionalCases() []testCase {
 		{"LargerCapacityRunsUnderTheLimit", largerCapacityRunsUnderTheLimit},
 		{"KnownHoldersGetNoCapacityConflict", knownHoldersGetNoCapacityConflict},
 		{"CreateAndResizeSettleTheSemaphore", createAndResizeSettleTheSemaphore},
+		{"OtherChangesLeaveTheCapacityToClients", otherChangesLeaveTheCapacityToClients},
 	}
 }
 
@@ -53,17 +54,36 @@ func createAndResizeSettleTheSemaphore(s *sem) {
 	for _, given := range []semaphore.Settings{{}, {Idle: semaphore.Some(time.Hour)}} {
 		for _, r := range []semaphore.Request{
 			semaphore.Create{Key: s.key, Capacity: 2, Settings: given},
-			semaphore.Create{Key: s.key, Capacity: 9, Settings: given, IfAbsent: true},
-			semaphore.Resize{Key: s.key, Capacity: 2, Settings: given},
+			semaphore.Create{Key: s.key, Capacity: 2, Settings: given, IfAbsent: true},
+			semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(2), Settings: given},
 		} {
 			s.Logf("%#v", r)
 			s.grant(withCapacity("a", 2))
 			equal(s, "error", s.do(r).Err, nil)
-			s.grant(withCapacity("b", 1))
+			equal(s, "operator's capacity", s.grant(withCapacity("b", 1)).OperatorCapacity, 2)
+			equal(s, "source", s.info().CapacitySource, semaphore.CapacityFromOperator)
 			equal(s, "IDLE", s.info().Settings.Idle, given.Idle)
 			s.resize(3)
 			equal(s, "IDLE after another Resize", s.info().Settings.Idle, given.Idle)
 			s.number(semaphore.Delete{Key: s.key, Force: true})
 		}
+	}
+}
+
+func otherChangesLeaveTheCapacityToClients(s *sem) {
+	for _, r := range []semaphore.Request{
+		semaphore.Create{Key: s.key, Capacity: 9, IfAbsent: true},
+		semaphore.Resize{Key: s.key, Settings: semaphore.Settings{MaxWaiters: semaphore.SomeInt(7)}},
+	} {
+		s.Logf("%#v", r)
+		s.grant(withCapacity("a", 2))
+		equal(s, "error", s.do(r).Err, nil)
+		equal(s, "operator's capacity", s.grant(withCapacity("b", 2)).OperatorCapacity, 0)
+
+		info := s.info()
+		equal(s, "capacity", info.Capacity, 2)
+		equal(s, "source", info.CapacitySource, semaphore.CapacityFromClients)
+		equal(s, "IDLE", info.Settings.Idle, semaphore.OptionalDuration{})
+		s.number(semaphore.Delete{Key: s.key, Force: true})
 	}
 }

@@ -36,7 +36,7 @@ func (s *sem) settle(holder string, cost int64) int64 {
 
 func (s *sem) change(capacity int64, settings semaphore.Settings) {
 	s.Helper()
-	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: capacity, Settings: settings})
+	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(capacity), Settings: settings})
 }
 
 func rateServesTheQueueWithoutTraffic(s *sem) {

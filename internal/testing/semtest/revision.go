@@ -19,11 +19,11 @@ func revisionCases() []testCase {
 // The first resize changes no value. It must raise the revision all the same, or its copy would pass later.
 func lateResizeChangesNothing(s *sem) {
 	s.create(100)
-	first := semaphore.Resize{Key: s.key, Capacity: 100, IfRevision: s.info().Revision}
+	first := semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(100), IfRevision: s.info().Revision}
 	value[semaphore.Usage](s, first)
 	s.wantRejected(semaphore.CodeConflict, first)
 
-	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: 2, IfRevision: s.info().Revision})
+	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(2), IfRevision: s.info().Revision})
 	s.wantRejected(semaphore.CodeConflict, first)
 	equal(s, "capacity", s.info().Capacity, 2)
 }
@@ -51,8 +51,8 @@ func onlyChangesRaiseTheRevision(s *sem) {
 		{s.request(semaphore.Acquire{Holder: "b"}), false},
 		{semaphore.Renew{Key: s.key, Holder: "b"}, false},
 		{semaphore.Release{Key: s.key, Holder: "b"}, false},
-		{semaphore.Resize{Key: s.key, Capacity: 2}, true},
-		{semaphore.Resize{Key: s.key, Capacity: 3, IfRevision: 1 << 52}, false},
+		{semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(2)}, true},
+		{semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(3), IfRevision: 1 << 52}, false},
 		{semaphore.Pause{Key: s.key}, true},
 		{semaphore.Pause{Key: s.key, Duration: long}, true},
 		{semaphore.Pause{Key: s.key, Duration: time.Millisecond}, false},
@@ -76,5 +76,5 @@ func revisionDoesNotRepeatAfterDelete(s *sem) {
 	if !ok {
 		s.Fatalf("got %+v, want an Info", replies[1])
 	}
-	s.wantRejected(semaphore.CodeConflict, semaphore.Resize{Key: s.key, Capacity: 100, IfRevision: first.Revision})
+	s.wantRejected(semaphore.CodeConflict, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(100), IfRevision: first.Revision})
 }

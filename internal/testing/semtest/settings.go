@@ -104,7 +104,7 @@ func contradictorySettingsAreRejected(s *sem) {
 	s.wantRejected(semaphore.CodeNoSem, semaphore.Inspect{Key: s.key})
 
 	s.create(1, semaphore.Settings{MaxLease: contradictory.MaxLease})
-	s.wantRejected(semaphore.CodeInvalid, semaphore.Resize{Key: s.key, Capacity: 5, Settings: semaphore.Settings{Lease: contradictory.Lease}})
+	s.wantRejected(semaphore.CodeInvalid, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(5), Settings: semaphore.Settings{Lease: contradictory.Lease}})
 	i := s.info()
 	equal(s, "capacity", i.Capacity, 1)
 	equal(s, "lease", i.Settings.Lease, semaphore.OptionalDuration{})
@@ -113,7 +113,7 @@ func contradictorySettingsAreRejected(s *sem) {
 func resizeChangesSettingsForLaterGrants(s *sem) {
 	s.create(2)
 	before := s.grant(semaphore.Acquire{Holder: "before", Lease: 2 * long})
-	r := semaphore.Resize{Key: s.key, Capacity: 3, Settings: semaphore.Settings{
+	r := semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(3), Settings: semaphore.Settings{
 		Lease: semaphore.Some(time.Minute), MaxLease: semaphore.Some(long), MaxHold: semaphore.Some(2 * long),
 		Quarantine: semaphore.Some(time.Second), Idle: semaphore.Some(long), MaxWaiters: semaphore.SomeInt(7),
 	}}
@@ -164,7 +164,7 @@ func freshIsRejectedPastALowerMaxHold(s *sem) {
 	s.create(1)
 	g := s.grant(semaphore.Acquire{Holder: "a", Lease: long})
 	s.sleep(2 * hold)
-	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: 1, Settings: semaphore.Settings{MaxHold: semaphore.Some(hold)}})
+	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(1), Settings: semaphore.Settings{MaxHold: semaphore.Some(hold)}})
 
 	s.wantRejected(semaphore.CodeConflict, s.request(semaphore.Acquire{Holder: "a", NewToken: true}))
 	equal(s, "check", s.check(g), 1)
@@ -175,7 +175,7 @@ func lowerMaxLeaseKeepsAPromisedLease(s *sem) {
 	const limit = 100 * time.Millisecond
 	s.create(1)
 	g := s.grant(semaphore.Acquire{Holder: "a", Lease: long})
-	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: 1, Settings: semaphore.Settings{MaxLease: semaphore.Some(limit)}})
+	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(1), Settings: semaphore.Settings{MaxLease: semaphore.Some(limit)}})
 
 	equal(s, "renewed lease", s.renew("a", 0), limit.Milliseconds())
 	s.sleep(2 * limit)
@@ -190,7 +190,7 @@ func lowerMaxLeaseKeepsAPromisedLease(s *sem) {
 func (s *sem) grantAndResize(settings semaphore.Settings) {
 	s.Helper()
 	acquire := s.request(semaphore.Acquire{Holder: "a", Lease: 100 * time.Millisecond})
-	replies := s.backend.Do([]semaphore.Request{acquire, semaphore.Resize{Key: s.key, Capacity: 1, Settings: settings}})
+	replies := s.backend.Do([]semaphore.Request{acquire, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(1), Settings: settings}})
 	s.wantGrant(replies[0], acquire)
 	equal(s, "error of the resize", replies[1].Err, nil)
 }

@@ -26,7 +26,7 @@ local function config_to_create(request)
   if not capacity then
     return nil
   end
-  return {capacity = capacity, settings = template.settings, implicit = true, provisional = not template.capacity}
+  return {capacity = capacity, settings = template.settings, implicit = true, from_clients = not template.capacity}
 end
 
 -- permits_limit_error rejects a request for more permits than one grant can have.
@@ -145,7 +145,7 @@ local function expects_smaller_capacity(request)
   if not request.capacity then
     return false
   end
-  return Sem.provisional == 1 and request.capacity < Sem.capacity
+  return Sem.from_clients == 1 and request.capacity < Sem.capacity
 end
 
 -- is_next reports whether a request may take free permits without passing a waiter.

@@ -23,13 +23,12 @@ local function matches(request)
   return request.capacity == Sem.capacity
 end
 
--- make_explicit settles the capacity of a semaphore that an acquire has created, and replaces its default IDLE.
+-- make_explicit replaces the default IDLE of a semaphore that an acquire has created.
 local function make_explicit(settings)
   if Sem.implicit == 0 then
     return
   end
   Sem.implicit = 0
-  Sem.provisional = 0
   Sem.idle_ms = settings.idle_ms or 0
   Sem.last_used_at = Call.now
   Lifecycle.revise()
@@ -60,6 +59,11 @@ function Admin.create(request)
     return 'create_conflict', Sem.config()
   end
 
+  -- With if_absent, the request may name another capacity than the clients'. No operator has chosen theirs then.
+  if Sem.from_clients == 1 and request.capacity == Sem.capacity then
+    Sem.from_clients = 0
+    Lifecycle.revise()
+  end
   make_explicit(request.settings)
   Issuer.raise_tokens(request.min_token)
   return 'null'
@@ -82,25 +86,29 @@ function Admin.recreate(request)
   return 'null'
 end
 
--- resize takes capacity, settings and if_revision.
+-- resize takes settings, if_revision, and optionally capacity.
 function Admin.resize(request)
-  local message = change_error(request) or Lifecycle.config_error(request.capacity, request.settings)
+  local capacity = request.capacity or Sem.capacity
+  local message = change_error(request) or Lifecycle.config_error(capacity, request.settings)
   if message then
     return 'error', message
   end
-  if Call.out_of_memory and request.capacity > Sem.capacity then
+  if Call.out_of_memory and capacity > Sem.capacity then
     return 'error', Errors.OUT_OF_MEMORY
   end
 
-  local fill_work = Lifecycle.fill_work(request.capacity - Sem.capacity)
+  local fill_work = Lifecycle.fill_work(capacity - Sem.capacity)
   if Work.behind or not Work.allows(fill_work + 2 * Work.WAITER * Sem.queued) then
     return 'deferred'
   end
 
   -- Missing permits stay missing, because a raw client may be about to add itself to Keys.holders.
   local missing = Permits.missing()
-  Sem.capacity = request.capacity
+  Sem.capacity = capacity
   Permits.free = math.max(0, Permits.unheld() - missing)
+  if request.capacity then
+    Sem.from_clients = 0
+  end
 
   Lifecycle.apply_settings(request.settings)
   Lifecycle.revise()

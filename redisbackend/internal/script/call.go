@@ -237,12 +237,12 @@ func (s *Session) appendRequest(b []byte, op *Op) []byte {
 			{"capacity", r.Capacity},
 			{"settings", r.Settings},
 			{"implicit", r.Implicit},
-			{"provisional", r.Provisional},
+			{"from_clients", r.FromClients},
 		})
 	case semaphore.Resize:
 		return appendMap(b, fields{
 			{"op", "resize"},
-			{"capacity", r.Capacity},
+			{"capacity", &r.Capacity},
 			{"settings", r.Settings},
 			{"if_revision", r.IfRevision},
 		})

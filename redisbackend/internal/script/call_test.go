@@ -67,7 +67,7 @@ func TestBacklogOfExpiredLeasesDefersOperations(t *testing.T) {
 func TestLeaseEndsAfterQuarantineIsTurnedOff(t *testing.T) {
 	a, _ := setup(t, 1)
 	setQuarantine := func(d time.Duration) semaphore.Resize {
-		return semaphore.Resize{Capacity: 1, Settings: semaphore.Settings{Quarantine: semaphore.Some(d)}}
+		return semaphore.Resize{Capacity: semaphore.SomeInt(1), Settings: semaphore.Settings{Quarantine: semaphore.Some(d)}}
 	}
 	a.do(setQuarantine(time.Hour), acquire("x"), setQuarantine(0))
 	a.advance(time.Minute)
@@ -79,7 +79,7 @@ func TestOutOfMemoryRejectsOnlyWhatGrows(t *testing.T) {
 	a.want("x@0 Queued", acquire("x"), wait("y"))
 	a.raw("CONFIG", "SET", "maxmemory", 1)
 	a.call.OutOfMemory = true
-	a.want("OOM OOM 30000 1 !y@0 1 OOM !Deleted 1 OOM", wait("z"), semaphore.Resize{Capacity: 2},
+	a.want("OOM OOM 30000 1 !y@0 1 OOM !Deleted 1 OOM", wait("z"), semaphore.Resize{Capacity: semaphore.SomeInt(2)},
 		semaphore.Renew{Holder: "x"}, release("x"), release("y"), acquire("z"), semaphore.Delete{}, semaphore.Create{})
 }
 
@@ -99,7 +99,7 @@ func TestTokensIncreaseWhenTheClockGoesBack(t *testing.T) {
 func TestLargestTokensAreStoredExactly(t *testing.T) {
 	a, _ := setup(t, 2)
 	settings := semaphore.Settings{Quarantine: semaphore.Some(time.Hour)}
-	a.do(semaphore.Create{Capacity: 2, MinToken: semaphore.MaxMinToken}, semaphore.Resize{Capacity: 2, Settings: settings})
+	a.do(semaphore.Create{Capacity: 2, MinToken: semaphore.MaxMinToken}, semaphore.Resize{Capacity: semaphore.SomeInt(2), Settings: settings})
 	a.equal(a.grant(acquire("x")).Token, int64(semaphore.MaxMinToken+1))
 	a.equal(a.grant(acquire("y")).Token, int64(semaphore.MaxMinToken+2))
 	a.equal(a.raw("HGET", "k:meta", "last_token"), fmt.Sprint(int64(semaphore.MaxMinToken+2)))
@@ -191,7 +191,7 @@ func TestSettingsAreReadableWithHGETALL(t *testing.T) {
 	a.want("nil", semaphore.Create{Capacity: 0})
 	wantFields(map[string]string{"format": "1", "capacity": "0", "lease_ms": ""})
 
-	a.do(semaphore.Resize{Capacity: 8, Settings: semaphore.Settings{
+	a.do(semaphore.Resize{Capacity: semaphore.SomeInt(8), Settings: semaphore.Settings{
 		Lease:      semaphore.Some(time.Second),
 		MaxLease:   semaphore.Some(2 * time.Second),
 		MaxHold:    semaphore.Some(3 * time.Second),

@@ -87,7 +87,7 @@ func (g generator) request() semaphore.Request {
 	case 0:
 		return semaphore.Create{Key: "k", Capacity: g.capacity(), Settings: g.settings(), MinToken: g.Int64N(2), IfAbsent: g.oneIn(2)}
 	case 1:
-		return semaphore.Resize{Key: "k", Capacity: g.capacity(), Settings: g.settings(), IfRevision: g.expectation()}
+		return semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(g.capacity()), Settings: g.settings(), IfRevision: g.expectation()}
 	case 2:
 		return pick[semaphore.Request](g,
 			semaphore.Delete{Key: "k", Force: g.oneIn(2)},

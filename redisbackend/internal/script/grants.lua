@@ -288,6 +288,7 @@ function Grants.describe(grant)
     remaining_ms = Call.remaining(grant.expires_at),
     reason = Grants.lease_reason(grant),
     slots = Record.slots(grant),
+    operator_capacity = Sem.operator_capacity(),
   }
 end
 

@@ -85,6 +85,7 @@ function Inspect.info()
 
   return 'info', {
     usage = Permits.usage(),
+    capacity_source = Sem.from_clients == 1 and 'clients' or 'operator',
     quarantined = Sem.quarantined_permits,
     missing = Permits.missing(),
     surplus = Permits.free - Permits.available(),

@@ -84,6 +84,7 @@ function Issuer.issue(params)
     remaining_ms = Call.remaining(terms.expires_at),
     reason = Grants.lease_reason(terms),
     slots = slots,
+    operator_capacity = Sem.operator_capacity(),
   }
 end
 

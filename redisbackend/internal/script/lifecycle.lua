@@ -78,7 +78,7 @@ function Lifecycle.create(config)
   Sem.exists = true
   Sem.capacity = config.capacity
   Sem.implicit = config.implicit and 1 or 0
-  Sem.provisional = config.provisional and 1 or 0
+  Sem.from_clients = config.from_clients and 1 or 0
   Sem.last_used_at = Call.now
   Sem.last_audit_at = Call.now
   if config.implicit then

@@ -49,7 +49,7 @@ type Recreate struct{ Config }
 type Config struct {
 	Capacity    int64
 	Implicit    bool // created by an Acquire
-	Provisional bool // the capacity is only that Acquire's CAPACITY
+	FromClients bool // no operator has set the capacity
 	Settings    semaphore.Settings
 }
 

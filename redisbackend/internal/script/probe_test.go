@@ -8,7 +8,7 @@ import (
 )
 
 func TestProbeFindsWhatIsDue(t *testing.T) {
-	idle := semaphore.Resize{Capacity: 1, Settings: semaphore.Settings{Idle: semaphore.Some(time.Second)}}
+	idle := semaphore.Resize{Capacity: semaphore.SomeInt(1), Settings: semaphore.Settings{Idle: semaphore.Some(time.Second)}}
 	persist := semaphore.Acquire{Holder: "x", Permits: 1, Lease: semaphore.Persist}
 	for _, tt := range []struct {
 		name    string
@@ -17,7 +17,7 @@ func TestProbeFindsWhatIsDue(t *testing.T) {
 	}{
 		{"unused", func(*server) {}, false},
 		{"held", func(a *server) { a.do(idle, persist) }, false},
-		{"held beyond the capacity", func(a *server) { a.do(persist, semaphore.Resize{}) }, false},
+		{"held beyond the capacity", func(a *server) { a.do(persist, semaphore.Resize{Capacity: semaphore.SomeInt(0)}) }, false},
 		{"idle", func(a *server) { a.do(idle) }, true},
 		{"expired", func(a *server) { a.do(acquire("x")) }, true},
 		{"abandoned queue", func(a *server) { a.do(persist, wait("y")) }, true},

@@ -85,7 +85,7 @@ func TestLostStateCausesAResync(t *testing.T) {
 			a.advance(time.Second)
 			a.want("")
 			a.equal(a.reply.Resync, true)
-			a.want("nil Queued !x@0 {1 1 0}", Recreate{config}, waiter, semaphore.Resize{Capacity: 1})
+			a.want("nil Queued !x@0 {1 1 0}", Recreate{config}, waiter, semaphore.Resize{Capacity: semaphore.SomeInt(1)})
 		})
 	}
 }
@@ -158,7 +158,7 @@ func TestLongQueueIsProcessedOverSeveralCalls(t *testing.T) {
 				}
 				a.do(batch...)
 			}
-			events := len(a.do(semaphore.Resize{Capacity: capacity})) - 1
+			events := len(a.do(semaphore.Resize{Capacity: semaphore.SomeInt(capacity)})) - 1
 			a.equal(events < 3*MaxOps, true)
 			for a.reply.Unfinished || a.reply.NextCall == 0 {
 				events += len(a.do())
@@ -180,7 +180,7 @@ func TestRedisOutageEvictsNoServer(t *testing.T) {
 func TestRevokedGrantOfAReturningHolderKeepsItsPosition(t *testing.T) {
 	a, b := setup(t, 0)
 	a.want("Queued", wait("x"))
-	a.do(Leave{Holder: "x", Ticket: a.tickets, KeepPosition: true}, semaphore.Resize{Capacity: 1})
+	a.do(Leave{Holder: "x", Ticket: a.tickets, KeepPosition: true}, semaphore.Resize{Capacity: semaphore.SomeInt(1)})
 	g := b.grant(wait("x"))
 	a.do(wait("y"), wait("z"))
 	b.want("1 Queued", Revoke{Holder: "x", Ticket: g.Ticket.Number, Arrival: g.Arrival}, wait("x"))

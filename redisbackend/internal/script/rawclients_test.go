@@ -77,7 +77,7 @@ func TestReservedPermitsServeTheQueueOrReturn(t *testing.T) {
 func TestOnlyReconcileRestoresAMissingPermit(t *testing.T) {
 	a, _ := setup(t, 1)
 	a.raw("RPOP", "k:permits")
-	a.want("nil {3 0 2} 1 1 0", acquire("x"), semaphore.Resize{Capacity: 3}, Maintain{}, semaphore.Reconcile{}, Maintain{})
+	a.want("nil {3 0 2} 1 1 0", acquire("x"), semaphore.Resize{Capacity: semaphore.SomeInt(3)}, Maintain{}, semaphore.Reconcile{}, Maintain{})
 	a.wantPermits(3, 0)
 }
 

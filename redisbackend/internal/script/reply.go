@@ -201,6 +201,7 @@ func (d *decoder) grant(op *Op) *semaphore.Grant {
 		{"replayed", &g.Replayed},
 		{"reissued", &g.Reissued},
 		{"arrival", &g.Arrival},
+		{"operator_capacity", &g.OperatorCapacity},
 	})
 	return g
 }
@@ -246,11 +247,13 @@ func (d *decoder) grants(ops []*Op) []semaphore.Grant {
 	var lease time.Duration
 	var reason semaphore.LeaseReason
 	var slots []int64
+	var operatorCapacity int64
 	d.readMap(fields{
 		{"token", &firstToken},
 		{"remaining_ms", &lease},
 		{"reason", func() { reason = d.leaseReason() }},
 		{"slots", func() { slots = readList(d, d.int) }},
+		{"operator_capacity", &operatorCapacity},
 	})
 	if len(slots) > len(ops) {
 		d.fail(errTooManyResults)
@@ -269,6 +272,8 @@ func (d *decoder) grants(ops []*Op) []semaphore.Grant {
 			Lease:  lease,
 			Reason: reason,
 			Slots:  ranges[i : i+1],
+
+			OperatorCapacity: operatorCapacity,
 		}
 	}
 	return grants
@@ -279,7 +284,7 @@ func (d *decoder) config() *Config {
 	d.readMap(fields{
 		{"capacity", &c.Capacity},
 		{"implicit", &c.Implicit},
-		{"provisional", &c.Provisional},
+		{"from_clients", &c.FromClients},
 		{"settings", func() { d.readMap(settingFields(&c.Settings)) }},
 	})
 	return c
@@ -295,6 +300,7 @@ func (d *decoder) info(name string) *semaphore.Info {
 	info := &semaphore.Info{Name: name}
 	d.readMap(fields{
 		{"usage", func() { info.Usage = d.usage() }},
+		{"capacity_source", func() { info.CapacitySource = readName(d, semaphore.CapacityFromClients) }},
 		{"quarantined", &info.Quarantined},
 		{"missing", &info.Missing},
 		{"surplus", &info.Surplus},
@@ -317,25 +323,25 @@ func (d *decoder) info(name string) *semaphore.Info {
 	return info
 }
 
-func (d *decoder) waitReason() semaphore.WaitReason { return readReason(d, semaphore.WaitPause) }
+func (d *decoder) waitReason() semaphore.WaitReason { return readName(d, semaphore.WaitPause) }
 
-func (d *decoder) leaseReason() semaphore.LeaseReason { return readReason(d, semaphore.LeaseDeleted) }
+func (d *decoder) leaseReason() semaphore.LeaseReason { return readName(d, semaphore.LeaseDeleted) }
 
-// reason is an enumeration whose values have names on the wire.
-type reason interface {
-	semaphore.WaitReason | semaphore.LeaseReason
+// enumeration is a type whose values have names on the wire.
+type enumeration interface {
+	semaphore.WaitReason | semaphore.LeaseReason | semaphore.CapacitySource
 	fmt.Stringer
 }
 
-// readReason reads the name of a value from 0 to last.
-func readReason[R reason](d *decoder, last R) R {
+// readName reads the name of a value from 0 to last.
+func readName[R enumeration](d *decoder, last R) R {
 	name := d.name()
 	for r := R(0); r <= last; r++ {
 		if r.String() == string(name) {
 			return r
 		}
 	}
-	d.fail(fmt.Errorf("unknown reason %q", name))
+	d.fail(fmt.Errorf("unknown name %q", name))
 	return 0
 }
 

@@ -77,7 +77,7 @@ local FIELDS = {
   -- lifecycle.lua
   'capacity',
   'implicit',            -- 1 if an acquire has created the semaphore, until a create or a resize confirms it
-  'provisional',         -- 1 if it is implicit, and its capacity came from the client instead of a template
+  'from_clients',        -- 1 until an operator sets the capacity
   'revision',            -- see Lifecycle.revise
   'last_used_at',        -- where idle_ms counts from
 
@@ -175,9 +175,14 @@ function Sem.config()
   return {
     capacity = Sem.capacity,
     implicit = Sem.implicit == 1,
-    provisional = Sem.provisional == 1,
+    from_clients = Sem.from_clients == 1,
     settings = Sem.copy(Sem.SETTINGS, {}),
   }
+end
+
+-- operator_capacity returns the capacity if an operator has set it, and otherwise nil.
+function Sem.operator_capacity()
+  return Sem.from_clients == 0 and Sem.capacity or nil
 end
 
 -- changed_fields returns the arguments of an HSET.

@@ -12,11 +12,11 @@ import (
 )
 
 func withRate(capacity int64, rate semaphore.OptionalRate) semaphore.Resize {
-	return semaphore.Resize{Capacity: capacity, Settings: semaphore.Settings{Rate: rate}}
+	return semaphore.Resize{Capacity: semaphore.SomeInt(capacity), Settings: semaphore.Settings{Rate: rate}}
 }
 
 func withBudget(capacity int64, budget semaphore.OptionalRate) semaphore.Resize {
-	return semaphore.Resize{Capacity: capacity, Settings: semaphore.Settings{Budget: budget}}
+	return semaphore.Resize{Capacity: semaphore.SomeInt(capacity), Settings: semaphore.Settings{Budget: budget}}
 }
 
 func waitWithPriority(holder string, priority time.Duration) semaphore.Acquire {
@@ -118,10 +118,10 @@ func TestServerOfTheFirstWaiterIsWokenWhenItsTimerIsWrong(t *testing.T) {
 	b.equal(b.reply.NextCall, 90*time.Millisecond)
 
 	// The waiter is held up by the capacity, so its server has no timer when a pause begins.
-	other.do(semaphore.Resize{Capacity: 0})
+	other.do(semaphore.Resize{Capacity: semaphore.SomeInt(0)})
 	b.advance(time.Second)
 	b.want("")
-	other.do(semaphore.Pause{Duration: 100 * time.Millisecond}, semaphore.Resize{Capacity: 1})
+	other.do(semaphore.Pause{Duration: 100 * time.Millisecond}, semaphore.Resize{Capacity: semaphore.SomeInt(1)})
 	a.equal(wakeUpsOfB(), 1)
 }
 
@@ -206,7 +206,7 @@ func TestIdleWaitsForThePauseAndTheBuckets(t *testing.T) {
 		withBudget(1, semaphore.NewBudget(1, time.Minute, 5)),
 	} {
 		a, _ := setup(t, 1)
-		idle := semaphore.Resize{Capacity: 1, Settings: semaphore.Settings{Idle: semaphore.Some(time.Second)}}
+		idle := semaphore.Resize{Capacity: semaphore.SomeInt(1), Settings: semaphore.Settings{Idle: semaphore.Some(time.Second)}}
 		a.do(idle, restriction, acquire("x"), release("x"))
 		a.advance(59 * time.Second)
 		a.want("0", Maintain{})
@@ -232,7 +232,7 @@ func TestThrottleBelongsToItsSemaphoreAndLeavesNothing(t *testing.T) {
 func TestLostSemaphoreIsRecreatedWithItsBuckets(t *testing.T) {
 	a, _ := setup(t, 0)
 	settings := semaphore.Settings{Rate: semaphore.NewRate(5, time.Second, 2), Budget: semaphore.NewBudget(900, time.Hour, 0)}
-	a.do(semaphore.Resize{Settings: settings}, wait("x"))
+	a.do(semaphore.Resize{Capacity: semaphore.SomeInt(0), Settings: settings}, wait("x"))
 	config := *a.reply.Config
 	a.raw("FLUSHALL")
 	a.do()

@@ -78,11 +78,11 @@ func acquireMost(holder string) semaphore.Acquire {
 func TestWorkPerCallIsBounded(t *testing.T) {
 	takeAll := func(a, _ *server) { a.complete(numbered(many, acquire)...) }
 	takeAllInLargeGrants := func(a, _ *server) {
-		a.complete(semaphore.Resize{Capacity: 5 * many})
+		a.complete(semaphore.Resize{Capacity: semaphore.SomeInt(5 * many)})
 		a.complete(numbered(5*many/MaxPermits, acquireMost)...)
 	}
 	queueAtB := func(a, b *server) {
-		a.complete(semaphore.Resize{Capacity: 0})
+		a.complete(semaphore.Resize{Capacity: semaphore.SomeInt(0)})
 		b.complete(numbered(many, wait)...)
 	}
 	rawReleaseAndAcquire := func(a, _ *server) {
@@ -132,7 +132,7 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 			a.wantPermits(MaxCapacity, 0)
 		}},
 		{"queue of another server is granted", queueAtB, func(a, b *server) {
-			a.complete(semaphore.Resize{Capacity: many})
+			a.complete(semaphore.Resize{Capacity: semaphore.SomeInt(many)})
 			granted := 0
 			for range many {
 				a.complete()
@@ -157,7 +157,7 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 			a.equal(a.info().Holders, int64(many/2))
 		}},
 		{"server dies with undelivered grants", queueAtB, func(a, _ *server) {
-			a.complete(semaphore.Resize{Capacity: many})
+			a.complete(semaphore.Resize{Capacity: semaphore.SomeInt(many)})
 			for range 2 {
 				a.advance(6 * time.Second)
 				a.complete(Maintain{})
@@ -191,7 +191,7 @@ func TestLargeRequestWaitsForAdmission(t *testing.T) {
 	wantDeferred(release("large"))
 	wantDeferred(semaphore.Renew{Holder: "large"})
 	wantDeferred(semaphore.Holders{Count: semaphore.MaxCount})
-	wantDeferred(semaphore.Resize{Capacity: MaxCapacity})
+	wantDeferred(semaphore.Resize{Capacity: semaphore.SomeInt(MaxCapacity)})
 	wantDeferred(semaphore.Delete{Force: true})
 	a.raw("DEL", "k:permits")
 	wantDeferred(semaphore.Reconcile{})
