@@ -114,6 +114,29 @@ func withHosts(hosts string, command ...string) []string {
 	return append([]string{"unshare", "--map-root-user", "--mount", "sh", "-c", script, hosts}, command...)
 }
 
+// A restarted pod or container has a new IP address, and its name still leads to the old one for a moment.
+func TestServerReturnsUnderNewAddress(t *testing.T) {
+	runAlone(t, setup{modes: "one"}, func(f *fixture) {
+		const oldIP, newIP = "127.0.8.1", "127.0.8.2"
+		hostsWith := func(ip string) string { return "127.0.0.1 localhost\n" + ip + " sem.test\n" }
+		hosts := writeFile(f.T, hostsWith(oldIP))
+		old := f.serve(f.listen("tcp", oldIP+":0"), f.addrs[0])
+		f.serve(f.listen("tcp", net.JoinHostPort(newIP, port(old.Addr))), f.addrs[0])
+
+		// The lease is shorter than the 30 seconds for which a JVM caches an address.
+		d := f.startProcess(withHosts(hosts, f.driver.command...))
+		c := d.newClient(f.T, "addrs=sem.test:"+port(old.Addr), "retry=60000")
+		holder := c.hold("s", "capacity=2", "lease=20000")
+
+		old.Shut()
+		f.awaitNewConnection(old)
+		f.must(os.WriteFile(hosts, []byte(hostsWith(newIP)), 0o600))
+
+		c.hold("s").finish()
+		holder.finish()
+	})
+}
+
 func TestNameWithSeveralAddresses(t *testing.T) {
 	ips := []string{"127.0.7.1", "127.0.7.2", "127.0.7.3", "127.0.7.4"}
 	var lines string

@@ -79,7 +79,7 @@ final class Dialer {
 
     /** Uses another thread, because the resolver has no timeout. The JVM caches a late answer for the next attempt. */
     private static InetAddress[] lookUp(String host) throws Failure {
-        var lookup = new FutureTask<>(() -> InetAddress.getAllByName(host));
+        var lookup = new FutureTask<>(() -> Resolver.resolve(host));
         Background.DIALERS.execute(lookup);
         try {
             return lookup.get(RESOLVE_TIMEOUT_MS, MILLISECONDS);
