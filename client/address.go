@@ -105,7 +105,7 @@ func (s *server) dial(ctx context.Context, probe string) (*resp.Conn, string, er
 		// Return the last error, unless an earlier target may be alive. That error must reach the
 		// caller, or FailOpen would mistake the failure for an outage.
 		if !forbidsFailOpen(failure) {
-			failure = classifyDialError(err)
+			failure = classifyError(err)
 		}
 	}
 	return nil, "", failure
@@ -163,7 +163,7 @@ func isOutOfFileDescriptors(err error) bool {
 // succeed, but neither is an outage: the load is high, which is when the semaphore is needed most.
 func isOverload(err error) bool { return errors.Is(err, errMaxClients) || isOutOfFileDescriptors(err) }
 
-// rejection is an error of dial that a retry would only repeat, such as a wrong password.
+// rejection is an error of a dial or a connection that a retry would only repeat, such as a wrong password.
 type rejection struct{ error }
 
 func (r rejection) Unwrap() error { return r.error }
@@ -173,9 +173,9 @@ func isRejection(err error) bool { return errors.As(err, new(rejection)) }
 // forbidsFailOpen reports whether an error of dial leaves open that a server is working.
 func forbidsFailOpen(err error) bool { return isRejection(err) || isOverload(err) }
 
-// classifyDialError wraps an error of resp.Dialer in a rejection, unless it is known to be temporary. Rejection is
+// classifyError wraps the error of a dial or a connection in a rejection, unless it is known to be temporary. Rejection is
 // the default, so that an unforeseen error never lets FailOpen start work without a permit.
-func classifyDialError(err error) error {
+func classifyError(err error) error {
 	if reply, ok := errors.AsType[resp.Error](err); ok {
 		err = parseError(string(reply))
 	}
@@ -203,6 +203,6 @@ func isNetworkError(err error) bool {
 		// A TLS alert is an OpError too, with the Op "remote error" or "local error". It is not a network error.
 		return op.Op == "dial" || op.Op == "read" || op.Op == "write"
 	}
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+	return errors.Is(err, errSilent) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }

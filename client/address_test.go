@@ -54,7 +54,7 @@ func TestResolveStartsAfterFailedAddress(t *testing.T) {
 }
 
 func TestRunningOutOfFileDescriptorsIsRetriedButIsNoOutage(t *testing.T) {
-	err := classifyDialError(&net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("socket", syscall.EMFILE)})
+	err := classifyError(&net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("socket", syscall.EMFILE)})
 	wantEqual(t, "rejection", isRejection(err), false)
 	wantEqual(t, "fails open", mayFailOpen(wrapAll(ErrUnavailable, []error{io.EOF, err})), false)
 }
@@ -85,7 +85,7 @@ func handshakeError(t *testing.T, serve func(net.Conn), config *tls.Config) erro
 	defer func() { <-done }()
 	defer l.Close()
 	_, err = resp.Dialer{TLS: config}.Dial(t.Context(), l.Addr().String())
-	return classifyDialError(err)
+	return classifyError(err)
 }
 
 func TestTLSFailureIsARejection(t *testing.T) {

@@ -100,7 +100,7 @@ func (c *connection) run() error {
 
 // fail ends the connection. The first reason wins.
 func (c *connection) fail(reason error) {
-	c.cancel(fmt.Errorf("%s: %w", c.addr, reason))
+	c.cancel(fmt.Errorf("%s: %w", c.addr, classifyError(reason)))
 }
 
 // send queues a command. It does not block.

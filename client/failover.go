@@ -351,7 +351,7 @@ func wrapAll(kind error, causes []error) error {
 
 // mayFailOpen reports whether err is an outage that lets FailOpen start work without a permit.
 func mayFailOpen(err error) bool {
-	return errors.Is(err, ErrUnavailable) && !isOverload(err)
+	return errors.Is(err, ErrUnavailable) && !forbidsFailOpen(err)
 }
 
 // sleep waits for d. It returns an error if ctx ends first.

@@ -88,3 +88,14 @@ def test_tls_works_with_gevent(run_script, tls_port, files):
     options = {name: str(path) for name, path in files.items()}
     code = f"semserver.Client('rediss://localhost:{tls_port}', **{options}).acquire('api', capacity=1).release()"
     run_script(code, "import gevent.monkey; gevent.monkey.patch_all()")
+
+
+def test_unknown_error_does_not_fail_open(tls_port):
+    class PinError(ssl.SSLError):
+        pass
+
+    class PinningContext(ssl.SSLContext):
+        def wrap_bio(self, *args, **kwargs):
+            raise PinError("the key is not pinned")
+
+    assert_rejected(Client(f"localhost:{tls_port}", ssl=PinningContext(ssl.PROTOCOL_TLS_CLIENT)), "not pinned")

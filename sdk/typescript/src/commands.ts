@@ -1,6 +1,6 @@
 import { startTimer } from "./async.js";
 import type { Connection } from "./connection.js";
-import { rejection, UnavailableError } from "./errors.js";
+import { rejection, UnavailableError, unanswered } from "./errors.js";
 import { type Command, ErrorReply, type Reply } from "./resp.js";
 
 /** Limits the unanswered commands, so that a flood of releases or cancels cannot delay a renewal. */
@@ -94,7 +94,7 @@ export class Commands {
     for (const call of this.#calls) {
       if (call.options.failFast) continue;
       call.deadline.recordFailure();
-      if (call.deadline.exhausted) this.#expire(call, cause.message);
+      if (call.deadline.exhausted) this.#expire(call, cause);
     }
   }
 
@@ -105,7 +105,7 @@ export class Commands {
     this.#queue.clear();
     for (const call of this.#calls) {
       call.deadline.recordFailure();
-      if (call.deadline.exhausted) this.#expire(call, cause.message);
+      if (call.deadline.exhausted) this.#expire(call, cause);
       else this.#enqueue(call);
     }
   }
@@ -155,7 +155,7 @@ export class Commands {
   #retryLater(call: Call, reason: string): void {
     call.deadline.recordFailure();
     if (call.deadline.exhausted) {
-      this.#expire(call, reason);
+      this.#expire(call, new UnavailableError(reason));
       return;
     }
     startTimer(RETRY_DELAY_MS, () => {
@@ -164,8 +164,8 @@ export class Commands {
     });
   }
 
-  #expire(call: Call, reason: string): void {
-    this.#fail(call, new UnavailableError(`no server answered ${call.command[0]}: ${reason}`));
+  #expire(call: Call, cause: Error): void {
+    this.#fail(call, unanswered(call.command[0], cause));
   }
 
   #fail(call: Call, error: Error): void {

@@ -8,8 +8,27 @@ import { type Command, Decoder, ErrorReply, encode, type Reply } from "./resp.js
 /** A connection has failed if a reply is due and nothing arrives for this long. It also limits the handshake. */
 export const SILENCE_TIMEOUT_MS = 2000;
 const TCP_KEEPALIVE_MS = 10_000;
-/** The codes that Node.js gives to errors from OpenSSL, and to invalid TLS options. */
-const TLS_ERROR_CODE = /^(ERR_(O?SSL|TLS|INVALID_ARG)_|EPROTO$)/;
+
+/** The codes that are known to mean that no server can be reached. All other errors never fail open. */
+const OUTAGE_CODES = new Set([
+  "ECONNABORTED",
+  "ECONNREFUSED",
+  "ECONNRESET",
+  "EHOSTDOWN",
+  "EHOSTUNREACH",
+  "ENETDOWN",
+  "ENETRESET",
+  "ENETUNREACH",
+  "ENOTCONN",
+  "EPIPE",
+  "ETIMEDOUT",
+  "ENOENT", // a server removes its Unix socket when it stops
+  "EAGAIN", // the backlog of a Unix socket is full, because its server accepts nothing
+  "EADDRNOTAVAIL", // this and the next come from an IPv6 address on a machine without IPv6
+  "EAFNOSUPPORT",
+  "EACCES", // some container networks return this or the next for a service that has no servers
+  "EPERM",
+]);
 
 /**
  * One socket with pipelined commands. It never reconnects or resends, and does not keep the process alive.
@@ -167,14 +186,12 @@ export class Connection {
     if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return this.#protocolError();
     if (isOutOfFileDescriptors(code)) return new OverloadedError(this.describe(message));
 
-    // On TCP, some container networks return these codes for a service that has no servers.
     const forbidden = this.#isUnixSocket && (code === "EACCES" || code === "EPERM");
     if (forbidden) return new SemserverError(this.describe("permission denied for the Unix socket"));
 
-    // Certificate errors, such as CERT_HAS_EXPIRED, have no common prefix. The socket records their code.
-    const untrusted = this.#socket instanceof tls.TLSSocket && String(this.#socket.authorizationError) === code;
-    if (untrusted || TLS_ERROR_CODE.test(code)) return new SemserverError(this.describe(`TLS failed: ${message}`));
-    return new UnavailableError(this.describe(message));
+    if (OUTAGE_CODES.has(code)) return new UnavailableError(this.describe(message));
+    const layer = this.#socket instanceof tls.TLSSocket ? "TLS" : "the connection";
+    return new SemserverError(this.describe(`${layer} failed: ${message}`));
   }
 }
 

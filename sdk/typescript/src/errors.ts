@@ -85,6 +85,11 @@ export function isUnreachable(error: unknown): error is UnavailableError {
   return error instanceof UnavailableError && !(error instanceof OverloadedError);
 }
 
+/** Returns the error for a command whose retries have ended. It may fail open only if the last failure may. */
+export function unanswered(verb: unknown, cause: Error): Error {
+  return isUnreachable(cause) ? new UnavailableError(`no server answered ${verb}: ${cause.message}`) : cause;
+}
+
 /** Reports whether a system call has failed for lack of a file descriptor. */
 export function isOutOfFileDescriptors(code: string | undefined): boolean {
   return code === "EMFILE" || code === "ENFILE";

@@ -1,7 +1,7 @@
 import { clamp, deferred, startTimer } from "./async.js";
 import { RETRY_DELAY_MS, RetryDeadline } from "./commands.js";
 import type { Connection } from "./connection.js";
-import { UnavailableError } from "./errors.js";
+import { UnavailableError, unanswered } from "./errors.js";
 import type { Failover } from "./failover.js";
 import { type Command, ErrorReply, type Reply } from "./resp.js";
 
@@ -117,7 +117,7 @@ export class Waits {
 
       const retryReason = this.#retryReasons.get(wait.name);
       if (retryReason === undefined) this.#sendAttempt(connection, wait);
-      else this.#attemptFailed(wait, retryReason);
+      else this.#attemptFailed(wait, new UnavailableError(retryReason));
     }
 
     // Any command ends the poll before it, so each write needs a new one. Otherwise a grant takes two round trips.
@@ -190,7 +190,7 @@ export class Waits {
   }
 
   #retryLater(wait: Wait, reason: string): void {
-    this.#attemptFailed(wait, reason);
+    this.#attemptFailed(wait, new UnavailableError(reason));
     this.#retryReasons.set(wait.name, reason);
     this.#retryTimer ??= startTimer(RETRY_DELAY_MS, () => {
       this.#retryTimer = undefined;
@@ -206,16 +206,14 @@ export class Waits {
 
     // This includes the waits behind the window. If a server passes its health checks but never answers an acquire,
     // there is no outage, and they would fail one window at a time.
-    for (const wait of this.#waits) this.#attemptFailed(wait, error.message);
+    for (const wait of this.#waits) this.#attemptFailed(wait, error);
     this.#requeue();
   }
 
-  #attemptFailed(wait: Wait, reason: string): void {
+  #attemptFailed(wait: Wait, cause: Error): void {
     this.#abandonAttempt(wait);
     wait.retryDeadline.recordFailure();
-    if (wait.retryDeadline.exhausted) {
-      this.#fail(wait, new UnavailableError(`no server answered SEM.ACQUIRE: ${reason}`));
-    }
+    if (wait.retryDeadline.exhausted) this.#fail(wait, unanswered("SEM.ACQUIRE", cause));
   }
 
   #abandonAttempt(wait: Wait): void {

@@ -5,6 +5,7 @@ import dns from "node:dns";
 import { getEventListeners } from "node:events";
 import { after, test } from "node:test";
 import { setImmediate, setTimeout } from "node:timers/promises";
+import tls from "node:tls";
 import { inspect, promisify } from "node:util";
 import { Client, NoPermitError, type Permit, PermitLostError, UnavailableError } from "@semserver/client";
 import { startImpostor, startProxy, startServer, until } from "./server.js";
@@ -369,4 +370,16 @@ test("a permit that is garbage-collected unreleased causes a warning, and is sti
   })()`);
   assert.match(output, /in use: 1/);
   assert.deepEqual(output.match(/SemserverWarning: a permit of ".*?"/g), [`SemserverWarning: a permit of "${name}"`]);
+});
+
+test("an unknown kind of TLS error does not fail open", async (t) => {
+  // An application's checkServerIdentity can return any error, also one without a code.
+  const connect = tls.connect;
+  t.mock.method(tls, "connect", (options: tls.ConnectionOptions) => {
+    return connect(options).destroy(new Error("the key is not pinned"));
+  });
+
+  await using client = new Client({ addresses: `rediss://${address}`, retryTimeoutMs: 100 });
+  const request = client.acquire(t.name, { capacity: 1, failOpen: true });
+  await assert.rejects(request, { name: "SemserverError", message: /not pinned/ });
 });

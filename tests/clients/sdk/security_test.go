@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -244,6 +245,46 @@ func TestPortWithoutTLSNeverFailsOpen(t *testing.T) {
 	run(t, commonHealthyModes, func(f *fixture) {
 		wantMisconfigured(f.client("addrs=rediss://"+f.addrs[0]), "TLS")
 	})
+}
+
+// The peer passes every health check, and breaks the connection at each acquire. That is not known to be an outage.
+func TestUnknownErrorNeverFailsOpen(t *testing.T) {
+	files := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		certificate, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
+		f.must(err)
+		config := &tls.Config{Certificates: []tls.Certificate{certificate}}
+
+		for scheme, wrap := range map[string]func(net.Conn) net.Conn{
+			"redis":  func(socket net.Conn) net.Conn { return socket },
+			"rediss": func(socket net.Conn) net.Conn { return tls.Server(socket, config) },
+		} {
+			addr := f.fakeServer(func(socket net.Conn) { garbleReplies(wrap(socket), socket) })
+			options := []string{"addrs=" + scheme + "://" + addr, "retry=100"}
+			if scheme == "rediss" {
+				options = append(options, "ca="+files.Authority)
+			}
+			f.client(options...).start("s", "wait=0", "failopen=1").wantRejected()
+		}
+	})
+}
+
+// garbleReplies answers health checks on conn. For any other command, it writes to the socket below conn what is
+// neither a reply nor a record of TLS that can be decrypted.
+func garbleReplies(conn, socket net.Conn) {
+	defer socket.Close()
+	requests := resptest.Over(conn)
+	for {
+		request, err := requests.Receive(testutil.Timeout)
+		if err != nil {
+			return
+		}
+		if request.([]any)[0] == "SEM.PING" {
+			_, _ = io.WriteString(conn, "+PONG\r\n")
+		} else {
+			_, _ = io.WriteString(socket, "\x17\x03\x03\x00\x20"+strings.Repeat("x", 30)+"\r\n")
+		}
+	}
 }
 
 // A real server denies only remote clients, so a listener sends its reply.

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import socket
 import ssl
 from collections import deque
 from collections.abc import Callable
@@ -14,6 +15,30 @@ from ._resp import Command, ErrorReply, IncompleteReplyError, encode, parse
 SILENCE_TIMEOUT = 2  # the connection has failed if a reply is due and nothing arrives for this long
 TICK = 0.25  # how often the silence is checked
 WINDOW = 128  # unanswered calls that are not urgent, so that a flood of releases cannot delay a renewal
+
+# The errors that are known to mean that no server can be reached. All others never fail open.
+_OUTAGE_TYPES = (
+    ConnectionError,
+    TimeoutError,
+    socket.gaierror,
+    ssl.SSLEOFError,  # this and the next two are disconnects, although TLS reports them
+    ssl.SSLSyscallError,
+    ssl.SSLZeroReturnError,
+)
+_OUTAGE_ERRNOS = {
+    errno.EHOSTDOWN,
+    errno.EHOSTUNREACH,
+    errno.ENETDOWN,
+    errno.ENETRESET,
+    errno.ENETUNREACH,
+    errno.ENOTCONN,
+    errno.ENOENT,  # a server removes its Unix socket when it stops
+    errno.EAGAIN,  # the backlog of a Unix socket is full, because its server accepts nothing
+    errno.EADDRNOTAVAIL,  # this and the next come from an IPv6 address on a machine without IPv6
+    errno.EAFNOSUPPORT,
+    errno.EACCES,  # some container networks return this or the next for a service that has no servers
+    errno.EPERM,
+}
 
 
 class Connection(asyncio.Protocol):
@@ -157,12 +182,19 @@ class Connection(asyncio.Protocol):
 
 
 def io_failure(server: str, error: Exception) -> SemserverError:
-    """Translate an error of a socket. Neither a failure of TLS nor a lack of file descriptors may fail open."""
-    if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):  # the other subclasses are disconnects
-        return SemserverError(f"TLS handshake with {server} failed: {error}")
-    if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
-        return OverloadedError(f"{server}: {error}")
-    return UnavailableError(f"{server}: {str(error) or type(error).__name__}")
+    """Translate an error of a socket. Only one that is known to mean an outage may fail open."""
+    message = f"{server}: {str(error) or type(error).__name__}"
+    if isinstance(error, _OUTAGE_TYPES):
+        return UnavailableError(message)
+    if isinstance(error, ssl.SSLError):  # its errno is OpenSSL's own
+        return SemserverError(f"TLS with {server} failed: {error}")
+
+    code = error.errno if isinstance(error, OSError) else None
+    if code in _OUTAGE_ERRNOS:
+        return UnavailableError(message)
+    if code in (errno.EMFILE, errno.ENFILE):
+        return OverloadedError(message)
+    return SemserverError(message)
 
 
 def wrong_protocol(server: str, detail: str = "") -> SemserverError:

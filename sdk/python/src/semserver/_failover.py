@@ -94,6 +94,8 @@ class Failover:
             except UnavailableError:
                 # After `close`, the next round raises an error that cannot be taken for an outage.
                 if now() >= deadline and not self._closed:
+                    if connection.closed.done():  # its reason says whether this may fail open
+                        raise copy.copy(connection.closed.result()) from None
                     raise
 
             retried = True
@@ -138,7 +140,7 @@ class Failover:
 
             # A new connection follows even with a single address, because that can be a load balancer.
             reason = await self._check_health(connection)
-            self._publish(failure=UnavailableError(str(reason)))
+            self._publish(failure=reason)
             await asyncio.sleep(MIN_BACKOFF)
 
     async def _check_health(self, connection: Connection) -> SemserverError:

@@ -134,7 +134,7 @@ final class Failover {
             boolean written = connection.flush();
             key.interestOps(written ? SelectionKey.OP_READ : SelectionKey.OP_READ | SelectionKey.OP_WRITE);
         } catch (IOException e) {
-            reconnect(Failure.down(e));
+            reconnect(Failure.ofConnection(e));
         }
     }
 
@@ -288,7 +288,7 @@ final class Failover {
             connection.read();
         } catch (IOException | RuntimeException e) { // a reply of the wrong shape throws the latter
             if (connection != null) {
-                reconnect(Failure.down(e));
+                reconnect(Failure.ofConnection(e));
             }
         }
     }

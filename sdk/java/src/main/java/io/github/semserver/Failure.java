@@ -1,7 +1,9 @@
 package io.github.semserver;
 
 import java.io.IOException;
+import java.net.ProtocolException;
 import java.util.Objects;
+import javax.net.ssl.SSLException;
 
 /** Why a server cannot be used. One failure can end many requests, and each gets an exception of its own. */
 final class Failure extends Exception {
@@ -34,6 +36,15 @@ final class Failure extends Exception {
     static Failure down(Throwable cause) {
         String message = Objects.toString(cause.getMessage(), cause.getClass().getSimpleName());
         return new Failure(Kind.DOWN, message, cause);
+    }
+
+    /** For an exception that has ended a connection. Only one of the socket itself is known to mean an outage. */
+    static Failure ofConnection(Exception cause) {
+        boolean aboveSocket = cause instanceof SSLException || cause instanceof ProtocolException;
+        if (cause instanceof IOException && !aboveSocket) {
+            return down(cause);
+        }
+        return new Failure(Kind.MISCONFIGURED, "the connection failed: " + cause, cause);
     }
 
     /** The JVM throws this error also if it cannot start a thread. */
