@@ -163,8 +163,8 @@ crash-loop: ## Repeatedly kill a node under load (ROUNDS=200)
 	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests/faults
 
 .PHONY: noisy
-noisy: redis ## Run greedy clients beside one that renews a lease (FOR=10s NODES=1 IDLE=yes ARGS='-run /listings')
-	SEMSERVER_NOISY_TIME=$(FOR) SEMSERVER_NOISY_NODES=$(NODES) SEMSERVER_NOISY_IDLE=$(or $(IDLE),yes) \
+noisy: redis ## Run greedy clients beside one that renews a lease (FOR=10s NODES=1 IDLE=yes CGROUP=DIR ARGS='-run /listings')
+	SEMSERVER_NOISY_TIME=$(FOR) SEMSERVER_NOISY_NODES=$(NODES) SEMSERVER_NOISY_IDLE=$(or $(IDLE),yes) SEMSERVER_NOISY_CGROUP=$(CGROUP) \
 	  $(GO) test -tags noisy -count=1 -timeout 60m -v ./tests/faults/noisy $(ARGS)
 
 .PHONY: fencing

@@ -27,6 +27,7 @@ type attack struct {
 	clusterOnly bool
 	redisOnly   bool
 	peerPort    bool // it needs a cluster of several nodes that have a secret
+	tls         bool // it needs the ports of --tls-listen and --https
 
 	// setup runs once, to its end, before the clock starts. It may be nil.
 	setup func(a *attacker)
@@ -50,6 +51,13 @@ const (
 type target struct {
 	node  *testserver.Node
 	redis *redisd.Server // nil in cluster mode
+	ports tlsPorts       // empty unless attack.tls is set
+}
+
+// tlsPorts are the addresses at which a server expects TLS from its clients.
+type tlsPorts struct {
+	redis string
+	https string
 }
 
 // run runs the attack, and returns how often its rounds got each outcome.
@@ -170,8 +178,8 @@ func (a *attacker) sendWithoutReading(addr string, requests []byte) {
 	<-a.ctx.Done()
 }
 
-// replayClientHello starts a TLS handshake on the peer port, and hangs up as soon as the server has done its part.
-func (a *attacker) replayClientHello() {
+// replayClientHello starts a TLS handshake at an address, and hangs up as soon as the server has done its part.
+func (a *attacker) replayClientHello(addr string) {
 	if a.clientHello == nil {
 		client, recorder := net.Pipe()
 		go tls.Client(client, &tls.Config{InsecureSkipVerify: true}).Handshake()
@@ -183,7 +191,7 @@ func (a *attacker) replayClientHello() {
 
 	// The nodes use other loopback addresses than this one.
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
-	conn, err := dialer.DialContext(a.ctx, "tcp", a.node.Peer)
+	conn, err := dialer.DialContext(a.ctx, "tcp", addr)
 	if err != nil {
 		a.countFailure()
 		return

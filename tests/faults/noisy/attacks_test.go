@@ -13,6 +13,9 @@ import (
 // many is the largest capacity in Redis mode, and the default of --max-waiters.
 const many = 100_000
 
+// crowd is a number of connections that --max-clients allows by default.
+const crowd = 12_000
+
 var attacks = []attack{
 	// Work.
 	{
@@ -175,6 +178,19 @@ var attacks = []attack{
 		want: "OOM",
 	},
 	{
+		name:        "waiters_with_long_keys_and_tags",
+		clusterOnly: true,
+		clients:     8,
+		round: func(a *attacker) {
+			// One semaphore would reach --max-waiters first.
+			key := long(rand.N(100))
+			a.pipeline(1000, func(i int) command {
+				return command{"SEM.ACQUIRE", key, "CAPACITY", 0, "WAIT", 600_000, "ASYNC", long(i)}
+			})
+		},
+		want: succeeded,
+	},
+	{
 		name:        "holders_that_grow",
 		flags:       []string{"--max-memory", "2MiB"},
 		clusterOnly: true,
@@ -247,6 +263,48 @@ var attacks = []attack{
 		want: unread,
 	},
 
+	// Connections.
+	{
+		name:    "idle_connections",
+		clients: crowd,
+		round:   sendAndStall("PING\n"),
+		want:    unread,
+	},
+	{
+		name:    "unread_acquires_of_many_connections",
+		setup:   func(a *attacker) { a.do("SEM.CREATE", "k", 1) },
+		clients: crowd,
+		round:   sendAndStall(strings.Repeat("SEM.ACQUIRE k\n", 256)),
+		want:    unread,
+	},
+	{
+		name:    "more_connections_than_allowed",
+		flags:   []string{"--max-clients", "500"},
+		clients: 1000,
+		round:   func(a *attacker) { a.do("SEM.PING") },
+		want:    "MAXCLIENTS",
+	},
+	{
+		name:    "more_HTTP_connections_than_allowed",
+		clients: crowd,
+		round:   func(a *attacker) { a.sendWithoutReading(a.node.HTTP, nil) },
+		want:    unread,
+	},
+	{
+		name:    "TLS_handshakes_on_the_Redis_port",
+		tls:     true,
+		clients: 500,
+		round:   func(a *attacker) { a.replayClientHello(a.ports.redis) },
+		want:    succeeded,
+	},
+	{
+		name:    "TLS_handshakes_on_the_HTTPS_port",
+		tls:     true,
+		clients: 500,
+		round:   func(a *attacker) { a.replayClientHello(a.ports.https) },
+		want:    succeeded,
+	},
+
 	// HTTP and the log.
 	{
 		name:    "long_polls",
@@ -304,7 +362,7 @@ var attacks = []attack{
 		clusterOnly: true,
 		peerPort:    true,
 		clients:     50,
-		round:       (*attacker).replayClientHello,
+		round:       func(a *attacker) { a.replayClientHello(a.node.Peer) },
 		want:        succeeded,
 	},
 

@@ -10,9 +10,11 @@
 //
 // The last two depend on the machine, so they are only reported unless SEMSERVER_NOISY_IDLE is "yes".
 //
-//	SEMSERVER_NOISY_TIME   duration of each attack after its setup; default 10s
-//	SEMSERVER_NOISY_NODES  size of the cluster; default 1. With more, all clients use the same follower.
-//	SEMSERVER_NOISY_IDLE   "yes" if nothing else runs on the machine
+//	SEMSERVER_NOISY_TIME    duration of each attack after its setup; default 10s
+//	SEMSERVER_NOISY_NODES   size of the cluster; default 1. With more, all clients use the same follower.
+//	SEMSERVER_NOISY_IDLE    "yes" if nothing else runs on the machine
+//	SEMSERVER_NOISY_CGROUP  a writable cgroup whose children can have a memory limit, such as /sys/fs/cgroup/memory. Each
+//	                        server then runs in a child with a limit of 512 MiB, as in a container.
 //
 // To add an attack, append it to the table in attacks_test.go.
 package noisy

@@ -40,13 +40,19 @@ func TestClusterMode(t *testing.T) {
 				size = max(size, 3)
 				a.flags = append(a.flags, "--cluster-secret-file", secretFile(t))
 			}
-			cluster := testserver.Config{Flags: a.flags, NoRace: true}.StartCluster(t, size)
+			cluster := testserver.Config{Flags: a.flags, NoRace: true}.NewCluster(t, size)
+			ports := map[*testserver.Node]tlsPorts{}
+			for _, node := range cluster.Nodes {
+				ports[node] = launch(t, a, node)
+			}
+			cluster.Start()
+
 			node := cluster.Leader()
 			if size > 1 {
 				node = cluster.Followers()[0]
 			}
 
-			runBesideNeighbor(t, a, target{node: node})
+			runBesideNeighbor(t, a, target{node: node, ports: ports[node]})
 
 			for _, node := range cluster.Nodes {
 				checkMemory(t, node)
@@ -72,14 +78,59 @@ func TestRedisMode(t *testing.T) {
 		}
 		t.Run(a.name, func(t *testing.T) {
 			redis := redisd.Run(t, "--slowlog-log-slower-than", "1000", "--slowlog-max-len", "100000")
-			node := testserver.Config{Flags: a.flags, NoRace: true, Redis: redis.URL()}.Start(t)
+			node := testserver.Config{Flags: a.flags, NoRace: true, Redis: redis.URL()}.New(t)
+			ports := launch(t, a, node)
+			node.AwaitReady()
 
-			runBesideNeighbor(t, a, target{node: node, redis: redis})
+			runBesideNeighbor(t, a, target{node: node, redis: redis, ports: ports})
 
 			checkMemory(t, node)
 			checkTime(t, "slowest call in Redis", slowestCall(t, redis), maxRedisCall)
 		})
 	}
+}
+
+// launch starts a server for an attack, and does not wait until it is ready.
+func launch(t *testing.T, a attack, node *testserver.Node) tlsPorts {
+	var ports tlsPorts
+	if a.tls {
+		ports = tlsPorts{redis: testserver.FreeAddr(t), https: testserver.FreeAddr(t)}
+		files := testutil.NewAuthority(t).Issue(t, "localhost")
+		node.Flags = append(node.Flags, "--tls-listen", ports.redis, "--https", ports.https,
+			"--tls-cert", files.Certificate, "--tls-key", files.Key)
+	}
+
+	node.Launch()
+	if parent := os.Getenv("SEMSERVER_NOISY_CGROUP"); parent != "" {
+		confine(t, node, parent)
+	}
+	return ports
+}
+
+// confine moves a server to a new memory cgroup below parent, where the kernel kills it if it needs more than maxResident.
+func confine(t *testing.T, node *testserver.Node, parent string) {
+	group, err := os.MkdirTemp(parent, "semserver-noisy-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		node.Kill() // only an empty cgroup can be removed
+		if err := os.Remove(group); err != nil {
+			t.Error(err)
+		}
+	})
+
+	write := func(file string, value int) {
+		if err := os.WriteFile(filepath.Join(group, file), []byte(strconv.Itoa(value)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	limit := "memory.max"
+	if _, err := os.Stat(filepath.Join(group, limit)); err != nil {
+		limit = "memory.limit_in_bytes" // cgroup v1
+	}
+	write(limit, maxResident)
+	write("cgroup.procs", node.Pid())
 }
 
 // runBesideNeighbor runs an attack, including its setup, while a neighbor renews a permit.
