@@ -333,7 +333,7 @@ func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) sema
 	if err := sem.checkSize(req.Group, req.Permits, costOf(req)); err != nil {
 		return reject(err)
 	}
-	growth := func() int64 { return sizeOfWait(textLength(req)) - w.size() }
+	growth := func() int64 { return sizeOfWait(req.Key, textLength(req)) - w.size(req.Key) }
 	if err := s.checkRetryMemory(req, w.label(), growth); err != nil {
 		return reject(err)
 	}

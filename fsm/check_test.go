@@ -208,7 +208,7 @@ func (s *State) sumOfSizes(sem *semState) int64 {
 		sum += g.size()
 	}
 	for _, w := range sem.queued() {
-		sum += w.size()
+		sum += w.size(sem.rec.name)
 	}
 	for _, q := range sem.rec.quarantinedItems() {
 		sum += q.size()

@@ -52,13 +52,14 @@ func (q quarantined) size() int64 {
 	return quarantinedBytes + int64(len(q.group)+rangeBytes*len(q.slots))
 }
 
-// sizeOfWait returns the size of a waiter whose texts have this length. The client's node has a second copy of them.
-func sizeOfWait(textLength int) int64 { return waiterBytes + 2*int64(textLength) }
+// sizeOfWait returns the size of a waiter for the semaphore key, whose texts have this length. The client's node has a
+// second copy of the texts. It also has the key in the request, and again in the log entry that cancels the wait.
+func sizeOfWait(key string, textLength int) int64 { return waiterBytes + 2*int64(len(key)+textLength) }
 
-func (w *waiter) size() int64 { return sizeOfWait(len(w.text)) }
+func (w *waiter) size(key string) int64 { return sizeOfWait(key, len(w.text)) }
 
 // size counts an absentee like a waiter, so that it can always return to the queue.
-func (a *absentee) size() int64 { return sizeOfWait(len(a.holderID) + len(a.group) + len(a.owner)) }
+func (a *absentee) size() int64 { return sizeOfWait(a.key, len(a.holderID)+len(a.group)+len(a.owner)) }
 
 // textLength returns the length of the texts that a grant or a waiter stores for req.
 func textLength(req *semaphore.Acquire) int {
@@ -137,7 +138,7 @@ func growthForGrant(sem *semState, req *semaphore.Acquire) int64 {
 
 // growthForWait returns what queueing req adds.
 func growthForWait(sem *semState, req *semaphore.Acquire) int64 {
-	return sizeOfWait(textLength(req)) + growthForGroup(sem, req.Group)
+	return sizeOfWait(req.Key, textLength(req)) + growthForGroup(sem, req.Group)
 }
 
 // countMemory adds delta bytes to the size of sem and of the state.

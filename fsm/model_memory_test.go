@@ -12,7 +12,7 @@ func (m *model) memory() (bytes int64) {
 		bytes += m.memoryOf(s)
 	}
 	for _, a := range m.absent {
-		bytes += int64(waiterBytes + 2*len(a.holder+a.group+a.owner))
+		bytes += int64(waiterBytes + 2*len(a.sem.name+a.holder+a.group+a.owner))
 	}
 	return bytes
 }
@@ -36,7 +36,7 @@ func (m *model) memoryOf(s *modelSem) int64 {
 		bytes += quarantinedBytes + len(q.group) + rangeBytes*len(asRanges(q.slots))
 	}
 	for _, w := range s.queue {
-		bytes += waiterBytes + 2*len(w.holder+w.group+w.owner+w.label)
+		bytes += waiterBytes + 2*len(s.name+w.holder+w.group+w.owner+w.label)
 	}
 
 	// Each gap ends just below a taken slot.
@@ -99,7 +99,7 @@ func (m *model) holderBytes(s *modelSem, q semaphore.Acquire, granted bool) int 
 	text := len(q.Holder + q.Group + q.Owner + q.Label)
 	bytes := m.growthFor(s, q.Group, false)
 	if !granted {
-		return bytes + waiterBytes + 2*text
+		return bytes + waiterBytes + 2*(len(s.name)+text)
 	}
 	if s.lowestGap() != q.Permits {
 		bytes += rangeBytes
@@ -127,7 +127,7 @@ func (m *model) admit(s *modelSem, q *semaphore.Acquire, absent modelAbsentee, g
 	if absent.sem == nil {
 		return !m.full(m.holderBytes(s, *q, granted))
 	}
-	before := waiterBytes + 2*len(absent.holder+absent.group+absent.owner)
+	before := waiterBytes + 2*len(s.name+absent.holder+absent.group+absent.owner)
 	return m.admitRetry(q, "", func() int { return m.holderBytes(s, *q, granted) - before })
 }
 

@@ -64,7 +64,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		if g == nil || g.ticket != q.Ticket || g.ticket.Process == 0 || g.fresh {
 			return number(0)
 		}
-		if !m.full(waiterBytes + 2*len(g.holder+g.group+g.owner+g.label)) {
+		if !m.full(waiterBytes + 2*len(s.name+g.holder+g.group+g.owner+g.label)) {
 			m.keepPosition(s, q.Holder, g.group, g.owner, q.Arrival)
 		}
 		m.undo(s, g, m.now)

@@ -48,7 +48,7 @@ func (s *State) revoke(req *Revoke) semaphore.Reply {
 	}
 
 	// An absentee can count more than a grant. If there is no room for it, the holder loses its position.
-	if s.hasRoom(sizeOfWait(len(g.text))) {
+	if s.hasRoom(sizeOfWait(sem.rec.name, len(g.text))) {
 		s.makeAbsent(sem, req.Holder, g.group(), g.owner(), req.Arrival)
 	}
 	s.undoGrant(sem, g)

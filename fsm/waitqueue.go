@@ -51,7 +51,7 @@ func (s *State) dequeue(sem *semState, w *waiter, ended Time) {
 // countWaiter adds delta to the statistics that include w.
 func (s *State) countWaiter(sem *semState, w *waiter, delta int) {
 	s.stats.Waiters += int64(delta)
-	s.countMemory(sem, int64(delta)*w.size())
+	s.countMemory(sem, int64(delta)*w.size(sem.rec.name))
 	if w.disconnected() {
 		sem.waiters.disconnected += delta
 		s.stats.Disconnected += int64(delta)
