@@ -92,7 +92,12 @@ func (w *worker) endCall(executed, requeued int) {
 		o.sent = false
 	}
 	w.pending = slices.Insert(w.pending, requeued, deferred...)
+
+	// A worker lives as long as it has a waiter, so it must not keep the requests of past calls.
+	clear(w.inFlight)
 	w.inFlight = w.inFlight[:0]
+	clear(w.call.Ops)
+	w.call.Ops = w.call.Ops[:0]
 }
 
 // Done implements conn.Call.

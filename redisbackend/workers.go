@@ -74,7 +74,7 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 			if err := checkSupported(requests[i]); err != nil {
 				ops[i].respond(semaphore.Reply{Err: err})
 			} else {
-				w.add(&ops[i], began)
+				w.add(detachIfWaiting(&ops[i]), began)
 			}
 		}
 		if w.claimCall() {
@@ -84,6 +84,15 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 	}
 	ws.env.submit(calls...)
 	batch.Wait()
+}
+
+// detachIfWaiting returns a copy of o if it may wait, and otherwise o. A waiter outlives its call of Do. As an element
+// of that call's array, it would keep all the other requests in memory.
+func detachIfWaiting(o *op) *op {
+	if acquire, ok := o.Request.(semaphore.Acquire); ok && acquire.Wait > 0 {
+		return new(*o)
+	}
+	return o
 }
 
 // wake makes a semaphore's worker call Redis, if there is one.

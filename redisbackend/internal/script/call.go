@@ -100,10 +100,23 @@ func (s *Session) Command(c *Call) []any {
 	if c.OutOfMemory {
 		s.command[1] = s.functionOOM
 	}
+	if len(c.Ops) == 0 {
+		s.releaseBuffers()
+	}
 	s.encodeHeader(c)
 	s.encodeColumns(c.Ops)
 	s.encodeRuns(c.Ops)
 	return append(s.command, s.header, s.members, s.tokens, s.requesters, s.runs)
+}
+
+// releaseBuffers frees what a large call has left behind. One waiter can keep a session alive for hours, in which it
+// sends only heartbeats.
+func (s *Session) releaseBuffers() {
+	s.members = nil
+	s.tokens = nil
+	s.requesters = nil
+	s.runs = nil
+	s.runHolders = map[string]bool{}
 }
 
 // encodeHeader encodes Call.header of call.lua.

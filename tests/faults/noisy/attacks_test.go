@@ -191,6 +191,31 @@ var attacks = []attack{
 		want: succeeded,
 	},
 	{
+		name:      "one_waiter_in_each_pipeline",
+		redisOnly: true,
+		clients:   8,
+		round: func(a *attacker) {
+			a.pipeline(60, func(i int) command {
+				if i == 0 {
+					return command{"SEM.ACQUIRE", "k", "CAPACITY", 0, "WAIT", 600_000, "ASYNC", a.newID()}
+				}
+				return command{"SEM.CHECK", "k", long(i), 1}
+			})
+		},
+		want: succeeded,
+	},
+	{
+		name:      "one_waiter_after_each_large_call",
+		redisOnly: true,
+		clients:   8,
+		round: func(a *attacker) {
+			key := a.newID()
+			a.do("SEM.ACQUIRE", key, "CAPACITY", 0, "WAIT", 600_000, "ASYNC", key)
+			a.pipeline(60, func(i int) command { return command{"SEM.CHECK", key, long(i), 1} })
+		},
+		want: succeeded,
+	},
+	{
 		name:        "holders_that_grow",
 		flags:       []string{"--max-memory", "2MiB"},
 		clusterOnly: true,
