@@ -8,6 +8,16 @@ import (
 	"slices"
 )
 
+// ResizeIfUnchanged is like [Client.Resize], for a change that depends on the current settings. It changes the semaphore
+// that info describes only if that still has the revision of info.
+//
+// Otherwise it returns ErrConflict, and the caller must read the semaphore again. The change that has come first can be a
+// copy of this one, whose reply was lost.
+func (c *Client) ResizeIfUnchanged(ctx context.Context, info Info, capacity int64, settings Settings) (Usage, error) {
+	args := append(resizeArgs(info.Name, capacity, settings), "IFREVISION", info.Revision)
+	return query[Usage](ctx, c, idempotent, args...)
+}
+
 // revise runs a command that changes the settings of a semaphore, and decodes its reply.
 //
 // It is a compare-and-set on the semaphore's revision, although the caller's change does not depend on what was read.

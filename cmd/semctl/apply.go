@@ -138,7 +138,7 @@ func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out 
 
 	unknown, err := plan.Apply(ctx, report.print)
 	if err != nil {
-		return report.explain(opts.inFile(err), unknown)
+		return explainPartial(out, opts.inFile(err), report.created+report.updated, unknown, "apply the file again")
 	}
 	report.logSummary(plan, false)
 	return nil
@@ -217,17 +217,17 @@ func (r *applyReport) logSummary(plan *settings.Plan, dryRun bool) {
 	}, text)
 }
 
-// explain adds to the error of Plan.Apply what has been changed.
-func (r *applyReport) explain(err error, unknown []string) error {
+// explainPartial adds to the error of a change of many semaphores what has been changed, and how to repeat it.
+func explainPartial(out *printer, err error, changed int, unknown []string, repeat string) error {
 	for _, name := range unknown {
-		r.out.log(object{{"event", "uncertain"}, {"semaphore", name}}, termtext.Quote(name)+" may or may not have been changed")
+		out.log(object{{"event", "uncertain"}, {"semaphore", name}}, termtext.Quote(name)+" may or may not have been changed")
 	}
 
 	switch {
 	case len(unknown) > 0:
-		return fmt.Errorf("%w; apply the file again to finish", err)
-	case r.created+r.updated > 0:
-		return fmt.Errorf("%w; only the printed changes were made, apply the file again to finish", err)
+		return fmt.Errorf("%w; %s to finish", err, repeat)
+	case changed > 0:
+		return fmt.Errorf("%w; only the printed changes were made, %s to finish", err, repeat)
 	default:
 		return fmt.Errorf("%w; nothing was changed", err)
 	}

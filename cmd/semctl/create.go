@@ -66,5 +66,5 @@ func (opts *createOptions) run(ctx context.Context, c *client.Client, out *print
 	if err := c.Create(ctx, opts.name, opts.capacity, opts.create); err != nil {
 		return err
 	}
-	return out.print(object{{"semaphore", opts.name}, {"capacity", opts.capacity}}, "ready")
+	return printSettings(ctx, c, out, opts.name)
 }

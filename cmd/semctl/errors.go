@@ -57,6 +57,11 @@ func nameError(name string, err error) error {
 	return fmt.Errorf("%s: %w", termtext.Quote(name), err)
 }
 
+// noMatchError is the error of a command with --glob that has found nothing to change.
+func noMatchError(pattern string) error {
+	return exitErrorf(exitRejected, "no semaphore matches %s", termtext.Quote(pattern))
+}
+
 // withStatus gives err an exit status, unless it is nil or already has one.
 func withStatus(err error) error {
 	if err == nil || hasType[*exitError](err) {
@@ -123,7 +128,11 @@ func hint(cmd *cobra.Command, err error) string {
 	// The client normally tests a new connection with SEM.PING. Redis does not know that command, and replies ERR.
 	handshakeFailed := errors.Is(err, client.ErrRejected) && errors.Is(err, &client.Error{Code: "ERR"})
 
+	forgotGlob := cmd.Flags().Lookup("glob") != nil && strings.Contains(cmd.Flags().Arg(0), "*")
+
 	switch {
+	case errors.Is(err, client.ErrNoSemaphore) && forgotGlob:
+		return "add --glob to use the name as a pattern"
 	case errors.Is(err, client.ErrNoSemaphore) && cmd.Name() == "acquire" && !cmd.Flags().Changed("capacity"):
 		return "add --capacity N to create it"
 	case errors.Is(err, client.ErrHolderInUse):

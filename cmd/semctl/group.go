@@ -3,11 +3,16 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
+	"github.com/semserver/semserver/cmd/semctl/internal/settings"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
 type groupOptions struct {
@@ -24,7 +29,10 @@ func newGroupCommand(a *app) *cobra.Command {
 		Short: "Set the limit, weight, rate or budget of a group",
 		Long: `Set the limit, weight, rate or budget of a group. Its limit replaces the
 semaphore's --group-limit. Its rate and budget apply in addition to those of
-the semaphore.`,
+the semaphore.
+
+GROUP is one name, and not a pattern. To change the limit of all groups, use
+"semctl resize NAME --group-limit N".`,
 		Example:           "  semctl group llm acme --limit 40 --weight 2 --budget 200000/1m",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -50,8 +58,67 @@ the semaphore.`,
 }
 
 func (opts *groupOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	limit := "N"
+	if opts.override.Limit != nil && *opts.override.Limit > 0 { // as a --group-limit, 0 would mean the opposite
+		limit = strconv.FormatInt(*opts.override.Limit, 10)
+	}
+	advice := fmt.Sprintf("to limit all groups, use: semctl resize %s --group-limit %s", termtext.Quote(opts.name), limit)
+	if err := rejectGroupPattern(ctx, c, opts.name, opts.group, advice); err != nil {
+		return err
+	}
+
 	if err := c.SetGroup(ctx, opts.name, opts.group, opts.override); err != nil {
 		return err
 	}
-	return out.print(object{{"semaphore", opts.name}, {"group", opts.group}}, "updated")
+
+	subject := object{{"semaphore", opts.name}}
+	g, err := readGroup(ctx, c, opts.name, opts.group)
+	if err != nil {
+		return printUnread(out, append(subject, member{"group", opts.group}), err)
+	}
+	text := fmt.Sprintf("%s; in use %d, waiters %d", formatValues(settings.GroupValues(g)), g.InUse, g.Waiters)
+	return out.print(append(subject, groupObject(g)...), text)
+}
+
+// rejectGroupPattern returns an error with advice if the name of a group looks like a pattern. The server would take it
+// literally, so the command would succeed without an effect. A group that really has such a name passes.
+func rejectGroupPattern(ctx context.Context, c *client.Client, name, group, advice string) error {
+	if !strings.Contains(group, "*") {
+		return nil
+	}
+	_, found, err := findGroup(ctx, c, name, group)
+	if found || err != nil {
+		return err
+	}
+	return exitErrorf(exitUsage, "there is no group %q, and a group cannot be a pattern; %s", group, advice)
+}
+
+// readGroup returns the state of a group, even if the server does not list it because it is unused and has no override.
+func readGroup(ctx context.Context, c *client.Client, name, group string) (client.GroupInfo, error) {
+	g, found, err := findGroup(ctx, c, name, group)
+	if found || err != nil {
+		return g, err
+	}
+
+	info, err := c.Info(ctx, name)
+	if err != nil {
+		return client.GroupInfo{}, err
+	}
+	g = client.GroupInfo{Group: group, Limit: client.NoLimit, OwnLimit: client.NoLimit, Weight: 1, WaitReason: client.WaitNone}
+	if info.Settings.GroupLimit != nil {
+		g.Limit = *info.Settings.GroupLimit
+	}
+	return g, nil
+}
+
+func findGroup(ctx context.Context, c *client.Client, name, group string) (g client.GroupInfo, found bool, err error) {
+	for g, err := range c.Groups(ctx, name) {
+		if err != nil {
+			return client.GroupInfo{}, false, err
+		}
+		if g.Group == group {
+			return g, true, nil
+		}
+	}
+	return client.GroupInfo{}, false, nil
 }

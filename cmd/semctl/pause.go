@@ -48,6 +48,11 @@ their positions. A shorter pause does not end a longer one, but 0 resumes.`,
 }
 
 func (opts *pauseOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	if opts.group != nil {
+		if err := rejectGroupPattern(ctx, c, opts.name, *opts.group, "to pause all groups, leave out --group"); err != nil {
+			return err
+		}
+	}
 	return opts.pause(ctx, c, out, opts.name)
 }
 
@@ -66,7 +71,7 @@ func (opts *pauseOptions) runGlob(ctx context.Context, c *client.Client, out *pr
 	}
 
 	if matches == 0 {
-		return exitErrorf(exitRejected, "no semaphore matches %s", termtext.Quote(opts.name))
+		return noMatchError(opts.name)
 	}
 	return nil
 }

@@ -2,61 +2,164 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
-	"github.com/semserver/semserver/internal/wire"
+	"github.com/semserver/semserver/cmd/semctl/internal/settings"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
+
+const resizeHelp = `Change the capacity, the given settings, or both. The value 0 switches a setting
+off. Once you have set a capacity, the server ignores the one that clients ask
+for.
+
+Shrinking never revokes permits: new grants wait until enough are released.
+Capacity 0 pauses the semaphore and keeps its queue.
+
+The first resize of a semaphore that a client has created makes it permanent,
+unless you set --idle. With --glob, each semaphore keeps its idle time instead.
+--glob changes only those that exist now, so change the number in your code or
+template too.`
 
 type resizeOptions struct {
 	name     string
-	capacity int64
+	capacity int64 // or client.KeepCapacity
 	settings client.Settings
 	buckets  bucketFlags
+	glob     bool   // name is a pattern
+	from     *int64 // nil for any capacity
+	dryRun   bool
 }
 
 func newResizeCommand(a *app) *cobra.Command {
 	var opts resizeOptions
 	cmd := &cobra.Command{
-		Use:   "resize NAME CAPACITY",
-		Short: "Change the capacity and settings of a semaphore",
-		Long: `Change the capacity and the given settings. The semaphore becomes permanent
-unless you set --idle. The value 0 switches a setting off.
-
-Shrinking never revokes permits: new grants wait until enough are released.
-Capacity 0 pauses the semaphore and keeps its queue.`,
+		Use:   "resize NAME [CAPACITY]",
+		Short: "Change the capacity and settings of semaphores",
+		Long:  resizeHelp,
 		Example: `  semctl resize backup 5
 
   # Change the rate, and switch the budget off
-  semctl resize llm 100 --rate 1900/1m --budget 0`,
+  semctl resize llm --rate 1900/1m --budget 0
+
+  # From 5 to 3 for all customers, except those that have another number
+  semctl resize --glob 'api:*' 3 --from 5`,
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			capacity, err := parseArg("capacity", args[1], semfile.ParseCount)
-			if err != nil {
+			if err := opts.parse(args); err != nil {
 				return err
 			}
-			opts.settings.Rate, opts.settings.Budget, err = opts.buckets.values()
-			if err != nil {
-				return err
+			if opts.glob {
+				return a.withSettings(cmd, opts.runGlob)
 			}
-			opts.name = args[0]
-			opts.capacity = capacity
 			return a.withSemaphore(cmd, opts.name, opts.run)
 		},
 	}
-	defineSettings(cmd.Flags(), &opts.settings)
-	opts.buckets.define(cmd.Flags())
+	flags := cmd.Flags()
+	defineSettings(flags, &opts.settings)
+	opts.buckets.define(flags)
+	flags.BoolVar(&opts.glob, "glob", false, "resize all semaphores that match NAME as a glob pattern")
+	define(flags, &opts.from, "from", "", optional(semfile.ParseCount), "with --glob, resize only those whose capacity is `n`")
+	flags.BoolVar(&opts.dryRun, "dry-run", false, "with --glob, check and print the changes, but do not make them")
 	return cmd
 }
 
-func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	usage, err := c.Resize(ctx, opts.name, opts.capacity, opts.settings)
+// parse completes the options with the arguments, and validates them.
+func (opts *resizeOptions) parse(args []string) (err error) {
+	opts.name = args[0]
+	opts.capacity = client.KeepCapacity
+	if len(args) > 1 {
+		opts.capacity, err = parseArg("capacity", args[1], semfile.ParseCount)
+		if err != nil {
+			return err
+		}
+	}
+	opts.settings.Rate, opts.settings.Budget, err = opts.buckets.values()
 	if err != nil {
 		return err
 	}
-	o := object{{"semaphore", opts.name}}.with(wire.Usage(usage))
-	return out.print(o, fmt.Sprintf("capacity %d, in use %d, available %d", usage.Capacity, usage.InUse, usage.Available))
+
+	switch {
+	case opts.capacity == client.KeepCapacity && opts.settings == (client.Settings{}):
+		return errors.New("nothing to change; give a CAPACITY, or a setting such as --rate")
+	case !opts.glob && (opts.from != nil || opts.dryRun):
+		return errors.New("--from and --dry-run require --glob")
+	}
+	return nil
+}
+
+func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	if _, err := c.Resize(ctx, opts.name, opts.capacity, opts.settings); err != nil {
+		return err
+	}
+	return printSettings(ctx, c, out, opts.name)
+}
+
+func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server, out *printer) error {
+	resize := settings.Resize{Pattern: opts.name, From: opts.from, Capacity: opts.capacity, Settings: opts.settings}
+	plan, err := server.PlanResize(ctx, resize)
+	if err != nil {
+		return err
+	}
+	if len(plan.Diffs)+plan.Unchanged+plan.Spared == 0 {
+		return noMatchError(opts.name)
+	}
+
+	report := &resizeReport{out: out}
+	if opts.dryRun {
+		if err := plan.Validate(ctx); err != nil {
+			return err
+		}
+		for _, diff := range plan.Diffs {
+			if err := report.print(diff); err != nil {
+				return err
+			}
+		}
+		report.logSummary(plan, opts)
+		return nil
+	}
+
+	unknown, err := plan.Apply(ctx, report.print)
+	if err != nil {
+		return explainPartial(out, err, report.updated, unknown, "run the command again")
+	}
+	report.logSummary(plan, opts)
+	return nil
+}
+
+// resizeReport prints the changes of "resize --glob", one semaphore per line, and counts them.
+type resizeReport struct {
+	out     *printer
+	updated int
+}
+
+func (r *resizeReport) print(diff settings.Diff) error {
+	r.updated++
+
+	var texts []string
+	var changes []object
+	for _, v := range diff.Values {
+		texts = append(texts, formatValueDiff(v, false))
+		changes = append(changes, valueDiffObject(v))
+	}
+	o := object{{"semaphore", diff.Name}, {"action", "update"}, {"changes", changes}}
+	return r.out.print(o, termtext.Quote(diff.Name)+": "+strings.Join(texts, ", "))
+}
+
+func (r *resizeReport) logSummary(plan *settings.ResizePlan, opts *resizeOptions) {
+	text := fmt.Sprintf("%d updated, %d unchanged", r.updated, plan.Unchanged)
+	if opts.dryRun {
+		text = fmt.Sprintf("dry run: %d to update, %d unchanged", r.updated, plan.Unchanged)
+	}
+	if opts.from != nil {
+		text += fmt.Sprintf(", %d spared by --from", plan.Spared)
+	}
+	r.out.log(object{
+		{"event", "summary"}, {"dry_run", opts.dryRun}, {"updated", r.updated}, {"unchanged", plan.Unchanged}, {"spared", plan.Spared},
+	}, text)
 }

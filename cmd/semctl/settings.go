@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
+	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 )
 
 // defineSettings adds the flags that create and resize share, apart from bucketFlags. Their names and
@@ -62,4 +65,32 @@ func withBurst(flag string, rate *client.Rate, burst int64) (*client.Rate, error
 func parseRate(s string) (client.Rate, error) {
 	amount, period, err := semfile.ParseRate(s)
 	return client.Rate{Amount: amount, Period: period}, err
+}
+
+// printSettings prints the settings that a semaphore has after a change.
+func printSettings(ctx context.Context, c *client.Client, out *printer, name string) error {
+	subject := object{{"semaphore", name}}
+	info, err := c.Info(ctx, name)
+	if err != nil {
+		return printUnread(out, subject, err)
+	}
+
+	text := fmt.Sprintf("%s; in use %d, available %d", formatValues(settings.Values(info)), info.InUse, info.Available)
+	return out.print(append(subject, infoObject(info)...), text)
+}
+
+// printUnread reports a change whose result cannot be read, for example without the permission to. The command has
+// succeeded all the same.
+func printUnread(out *printer, subject object, err error) error {
+	out.log(object{{"event", "unread"}, {"error", err.Error()}}, "cannot read the resulting settings: "+err.Error())
+	return out.print(subject, "done")
+}
+
+// formatValues lists settings under the names of their flags.
+func formatValues(values []semfile.Value) string {
+	texts := make([]string, len(values))
+	for i, v := range values {
+		texts[i] = v.Key + " " + v.Text
+	}
+	return strings.Join(texts, ", ")
 }

@@ -1,13 +1,24 @@
 package e2e
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // applyFile starts "semctl apply" with a file on stdin.
@@ -107,4 +118,90 @@ func TestSemctlApplyThatStopsHalfwayPrintsWhatItHasChanged(t *testing.T) {
 
 	applyFile(t, s.Addr, file).wantExit(1).awaitOutput(`\Aupdate jobs\n  capacity: 1 -> 5\n` +
 		`semctl: stdin: line 2: semaphore "b": ERR .*--max-semaphores is 1; only the printed changes were made`)
+}
+
+func TestSemctlResizeGlobUnderLoad(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"cluster", "redis"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			config := jobServerConfig("--default-idle", "2s")
+			if mode == "redis" {
+				config.Redis = redisd.Run(t).URL()
+			}
+			testResizeGlobUnderLoad(t, config.Start(t).Addr)
+		})
+	}
+}
+
+func testResizeGlobUnderLoad(t *testing.T, addr string) {
+	const count = 5000
+	name := func(i int) string { return fmt.Sprint("api:", i) }
+	c := newClient(t, client.Config{Addrs: []string{addr}, Logger: slog.New(slog.DiscardHandler)})
+	forEach := func(f func(i int) error) {
+		t.Helper()
+		var calls errgroup.Group
+		calls.SetLimit(100)
+		for i := range count {
+			calls.Go(func() error { return f(i) })
+		}
+		noError(t, calls.Wait())
+	}
+
+	// One permit of each stays held, so that none is idle before the end, however slow the machine is.
+	pins := make([]*client.Permit, count)
+	forEach(func(i int) (err error) {
+		pins[i], err = c.Acquire(t.Context(), name(i), client.Capacity(5), client.Persist())
+		return err
+	})
+
+	// The clients keep asking for 5. Half of them compete for one semaphore, so that it has a queue when it shrinks.
+	var load errgroup.Group
+	var grants atomic.Int64
+	var stop atomic.Bool
+	stopLoad := func() error {
+		stop.Store(true)
+		return load.Wait()
+	}
+	defer stopLoad()
+	work := func(context.Context, *client.Permit) error {
+		grants.Add(1)
+		time.Sleep(10 * time.Millisecond)
+		return nil
+	}
+	for worker := range 32 {
+		choices := []int{1, count}[worker%2]
+		load.Go(func() error {
+			for !stop.Load() {
+				if err := c.Do(t.Context(), name(rand.N(choices)), work, client.Capacity(5)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	awaitGrants := func() {
+		want := grants.Load() + 200
+		testutil.Until(t, "the clients get permits", func() bool { return grants.Load() >= want })
+	}
+
+	awaitGrants()
+	output := semctlOutput(t, addr, "resize --glob 'api:*' 3 --from 5")
+	awaitGrants()
+	noError(t, stopLoad())
+	if got := strings.Count(output, "capacity: 5 -> 3\n"); got != count {
+		t.Errorf("semctl has reported %d changes, want %d", got, count)
+	}
+
+	forEach(func(i int) error {
+		info, err := c.Info(t.Context(), name(i))
+		if err != nil {
+			return err
+		}
+		if info.Capacity != 3 {
+			return fmt.Errorf("%s has the capacity %d, want 3", info.Name, info.Capacity)
+		}
+		return pins[i].Release()
+	})
+	testutil.Until(t, "all semaphores are deleted", func() bool { return semctlOutput(t, addr, "list") == "no semaphores\n" })
 }

@@ -10,23 +10,43 @@ import (
 
 // entryOf returns the entry for a semaphore, without its groups.
 func entryOf(info client.Info) semfile.Entry {
-	s := info.Settings
 	return semfile.Entry{
 		Name:     info.Name,
 		Capacity: semaphore.SomeInt(info.Capacity),
 		MinToken: info.MinToken,
-		Settings: semaphore.Settings{
-			Lease:      optionalDuration(s.Lease),
-			MaxLease:   optionalDuration(s.MaxLease),
-			MaxHold:    optionalDuration(s.MaxHold),
-			Quarantine: optionalDuration(s.Quarantine),
-			Idle:       optionalDuration(s.Idle),
-			GroupLimit: optionalInt(s.GroupLimit),
-			MaxWaiters: optionalInt(s.MaxWaiters),
-			Rate:       optionalRate(s.Rate),
-			Budget:     optionalRate(s.Budget),
-		},
+		Settings: settingsOf(info.Settings),
 	}
+}
+
+// Values returns the capacity and the settings of a semaphore, as a file has them.
+func Values(info client.Info) []semfile.Value {
+	entry := entryOf(info)
+	entry.MinToken = 0 // it is state, and not a setting
+	return entry.Values()
+}
+
+func settingsOf(s client.Settings) semaphore.Settings {
+	return semaphore.Settings{
+		Lease:      optionalDuration(s.Lease),
+		MaxLease:   optionalDuration(s.MaxLease),
+		MaxHold:    optionalDuration(s.MaxHold),
+		Quarantine: optionalDuration(s.Quarantine),
+		Idle:       optionalDuration(s.Idle),
+		GroupLimit: optionalInt(s.GroupLimit),
+		MaxWaiters: optionalInt(s.MaxWaiters),
+		Rate:       optionalRate(s.Rate),
+		Budget:     optionalRate(s.Budget),
+	}
+}
+
+// GroupValues is like Values for a group. It includes the limit and the weight that apply without an override.
+func GroupValues(info client.GroupInfo) []semfile.Value {
+	g := groupOf(info)
+	g.Weight = semaphore.SomeInt(info.Weight)
+	if info.Limit != client.NoLimit {
+		g.Limit = semaphore.SomeInt(info.Limit)
+	}
+	return g.Values()
 }
 
 // allSettings states every setting, so that a request switches off those that are unset in s.

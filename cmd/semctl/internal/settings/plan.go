@@ -216,23 +216,30 @@ func isUnanswered(err error) bool {
 //
 // When ctx ends, Apply still finishes the current batch, so that no semaphore is left half changed.
 func (p *Plan) Apply(ctx context.Context, applied func(Diff) error) (unknown []string, err error) {
-	for batch := range slices.Chunk(p.Updates, concurrentUpdates) {
+	return applyInBatches(ctx, p.Updates, p.server.apply, applied)
+}
+
+// applyInBatches calls apply for each of the items, in the way that [Plan.Apply] describes.
+func applyInBatches[T any](
+	ctx context.Context, items []T, apply func(context.Context, T) outcome, applied func(Diff) error,
+) (unknown []string, err error) {
+	for batch := range slices.Chunk(items, concurrentUpdates) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 
 		outcomes := make([]outcome, len(batch))
 		var updates sync.WaitGroup
-		for i, update := range batch {
-			updates.Go(func() { outcomes[i] = p.server.apply(context.WithoutCancel(ctx), update) })
+		for i, item := range batch {
+			updates.Go(func() { outcomes[i] = apply(context.WithoutCancel(ctx), item) })
 		}
 		updates.Wait()
 
 		var firstErr error
-		for i, o := range outcomes {
+		for _, o := range outcomes {
 			firstErr = cmp.Or(firstErr, o.err)
-			if o.unknown {
-				unknown = append(unknown, batch[i].Name)
+			if o.unknown != "" {
+				unknown = append(unknown, o.unknown)
 			}
 		}
 
@@ -253,8 +260,8 @@ func (p *Plan) Apply(ctx context.Context, applied func(Diff) error) (unknown []s
 
 // outcome is the result of one update.
 type outcome struct {
-	diff    Diff // what has changed, even with an error
-	unknown bool // the semaphore may have changed. Invariant: implies an error and an empty diff.
+	diff    Diff   // what has changed, even with an error
+	unknown string // the semaphore's name if it may have changed. Invariant: implies an error and an empty diff.
 	err     error
 }
 
@@ -268,11 +275,14 @@ func (s *Server) apply(ctx context.Context, u Update) outcome {
 		case i == 0 && isUnanswered(err):
 			return outcome{err: err}
 		case errors.Is(err, client.ErrUncertain):
-			return outcome{unknown: true, err: err}
+			return outcome{unknown: u.Name, err: err}
 		}
 
 		diff, readErr := s.changesSince(ctx, u)
-		return outcome{diff: diff, unknown: readErr != nil, err: err}
+		if readErr != nil {
+			return outcome{unknown: u.Name, err: err}
+		}
+		return outcome{diff: diff, err: err}
 	}
 	return outcome{diff: u.Diff}
 }

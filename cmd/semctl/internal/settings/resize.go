@@ -1,0 +1,165 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// maxResizeAttempts is how often Resize tries to change a semaphore that others keep changing.
+const maxResizeAttempts = 10
+
+// Resize is one change for all semaphores that match a pattern.
+type Resize struct {
+	Pattern  string
+	From     *int64 // if not nil, spares the semaphores that have another capacity
+	Capacity int64  // or client.KeepCapacity
+	Settings client.Settings
+}
+
+// ResizePlan is what a Resize does to the semaphores that exist now.
+type ResizePlan struct {
+	Diffs     []Diff // sorted by name
+	Unchanged int    // semaphores that have the new values already
+	Spared    int    // semaphores that From excludes
+
+	resize  Resize
+	targets []client.Info // the semaphore of each Diff, as it was read
+	server  *Server
+}
+
+// PlanResize reads the semaphores that match r. It changes nothing.
+func (s *Server) PlanResize(ctx context.Context, r Resize) (*ResizePlan, error) {
+	byName := map[string]client.Info{} // a scan can repeat a semaphore that is deleted and created again
+	for info, err := range s.client.Semaphores(ctx, r.Pattern) {
+		if err != nil {
+			return nil, fmt.Errorf("list the semaphores: %w", err)
+		}
+		byName[info.Name] = info
+	}
+
+	plan := &ResizePlan{resize: r, server: s}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		info := byName[name]
+		diff := r.diff(info)
+		switch {
+		case diff.empty():
+			plan.Unchanged++
+		case r.spares(info):
+			plan.Spared++
+		default:
+			plan.Diffs = append(plan.Diffs, diff)
+			plan.targets = append(plan.targets, info)
+		}
+	}
+	return plan, nil
+}
+
+func (r Resize) spares(info client.Info) bool { return r.From != nil && info.Capacity != *r.From }
+
+// diff returns how r changes a semaphore, unless it spares it.
+func (r Resize) diff(info client.Info) Diff {
+	// Supply the default bursts, as the server will.
+	change := settingsOf(r.Settings)
+	if rate := change.Rate; rate.Set {
+		change.Rate = semaphore.NewRate(rate.Amount, rate.Period, rate.Burst)
+	}
+	if budget := change.Budget; budget.Set {
+		change.Budget = semaphore.NewBudget(budget.Amount, budget.Period, budget.Burst)
+	}
+
+	before := entryOf(info)
+	after := before
+	after.Settings = before.Settings.With(change)
+
+	setsCapacity := r.Capacity != client.KeepCapacity
+	if setsCapacity {
+		after.Capacity = semaphore.SomeInt(r.Capacity)
+	}
+	values := compareValues(before.Values(), after.Values())
+
+	// The same number is a change too if it came from the clients, because they can no longer change it.
+	if setsCapacity && r.Capacity == info.Capacity && info.CapacitySource == client.CapacityFromClients {
+		source := ValueDiff{Key: "capacity_source", From: string(info.CapacitySource), To: string(client.CapacityFromOperator)}
+		values = append(values, source)
+	}
+	return Diff{Name: info.Name, Values: values}
+}
+
+// settingsFor returns the settings to send for a semaphore. They repeat its idle time, because a resize would otherwise make
+// a semaphore permanent that an acquire has created.
+func (r Resize) settingsFor(info client.Info) client.Settings {
+	settings := r.Settings
+	if settings.Idle == nil {
+		settings.Idle = info.Settings.Idle
+	}
+	return settings
+}
+
+// Validate returns the error with which the server would reject one of the changes, as far as it can tell in advance.
+func (p *ResizePlan) Validate(ctx context.Context) error {
+	var changes []client.Change
+	for _, info := range p.targets {
+		changes = append(changes, client.ResizeChange(info.Name, p.resize.Capacity, p.resize.settingsFor(info)))
+	}
+
+	err := p.server.client.Validate(ctx, changes...)
+	if rejected, ok := errors.AsType[*client.ChangeError](err); ok {
+		return fmt.Errorf("%s: %w", termtext.Quote(p.targets[rejected.Index].Name), err)
+	}
+	return err
+}
+
+// Apply makes the changes, and reports them like [Plan.Apply]. It skips a semaphore that has been deleted, or that
+// somebody has made an exception, since it was read.
+func (p *ResizePlan) Apply(ctx context.Context, applied func(Diff) error) (unknown []string, err error) {
+	return applyInBatches(ctx, p.targets, p.apply, applied)
+}
+
+func (p *ResizePlan) apply(ctx context.Context, info client.Info) outcome {
+	name := info.Name
+	diff, err := p.resizeOne(ctx, info)
+	switch {
+	case err == nil:
+		return outcome{diff: diff}
+	case errors.Is(err, client.ErrNoSemaphore):
+		return outcome{}
+	case errors.Is(err, client.ErrUncertain):
+		return outcome{unknown: name, err: err}
+	default:
+		return outcome{err: fmt.Errorf("%s: %w", termtext.Quote(name), err)}
+	}
+}
+
+// resizeOne changes a semaphore only in the state in which it was read, because both From and the idle time depend on that
+// state. If another change has come first, it reads the semaphore again, and decides anew.
+func (p *ResizePlan) resizeOne(ctx context.Context, info client.Info) (Diff, error) {
+	r := p.resize
+	c := p.server.client
+	for attempt := 1; ; attempt++ {
+		diff := r.diff(info)
+		_, err := c.ResizeIfUnchanged(ctx, info, r.Capacity, r.settingsFor(info))
+		if err == nil {
+			return diff, nil
+		}
+		if !errors.Is(err, client.ErrConflict) || attempt == maxResizeAttempts {
+			return Diff{}, err
+		}
+
+		info, err = c.Info(ctx, info.Name)
+		switch {
+		case err != nil:
+			return Diff{}, err
+		case r.diff(info).empty():
+			return diff, nil // what came first was probably a copy of our own request, whose reply was lost
+		case r.spares(info):
+			return Diff{}, nil
+		}
+	}
+}

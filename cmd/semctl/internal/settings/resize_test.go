@@ -1,0 +1,40 @@
+package settings
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semservertest"
+)
+
+func TestResizeRespectsChangesAfterThePlan(t *testing.T) {
+	s := connect(t, semservertest.Start(t))
+	ctx := t.Context()
+	apply(t, s, entry("deleted", 5), entry("exception", 5), entry("idle", 5))
+	p, err := s.PlanResize(ctx, Resize{Pattern: "*", From: new(int64(5)), Capacity: 3})
+	check(t, err)
+
+	_, err = s.client.Delete(ctx, "deleted", false)
+	check(t, err)
+	_, err = s.client.Resize(ctx, "exception", 20, client.Settings{})
+	check(t, err)
+	_, err = s.client.Resize(ctx, "idle", client.KeepCapacity, client.Settings{Idle: new(time.Hour)})
+	check(t, err)
+
+	var changed []string
+	_, err = p.Apply(ctx, func(d Diff) error {
+		changed = append(changed, d.Name)
+		return nil
+	})
+	check(t, err)
+
+	if want := []string{"idle"}; !slices.Equal(changed, want) {
+		t.Errorf("reported %q, want %q", changed, want)
+	}
+	idle := entry("idle", 3)
+	idle.Settings.Idle = semaphore.Some(time.Hour)
+	wantStored(t, s, entry("exception", 20), idle)
+}
