@@ -36,13 +36,15 @@ Write a TIME as 300ms, 5s or 1h30m, and a SIZE as 512MiB or 2GB.
 // helpWidth is the column at which the descriptions of flags wrap.
 const helpWidth = 100
 
-// commonFlags are the flags that most people need, and the only ones that --help shows.
-var commonFlags = []string{
-	"config",
-	"listen", "http",
-	"password-file", "tls-cert", "tls-key",
-	"data-dir", "join", "bootstrap-expect", "peer-listen", "cluster-secret-file",
-	"redis",
+// commonFlags returns the flags that most people need. They are the only ones that --help shows.
+func commonFlags() []string {
+	return []string{
+		"config",
+		"listen", "http",
+		"password-file", "tls-cert", "tls-key",
+		"data-dir", "join", "bootstrap-expect", "peer-listen", "cluster-secret-file",
+		"redis",
+	}
 }
 
 // shortHelp returns the output of --help.
@@ -50,7 +52,7 @@ func shortHelp() string {
 	common := newSection("Common flags")
 	for _, section := range defaultConfig().flags() {
 		section.VisitAll(func(f *pflag.Flag) {
-			if slices.Contains(commonFlags, f.Name) {
+			if slices.Contains(commonFlags(), f.Name) {
 				common.AddFlag(f)
 			}
 		})

@@ -21,7 +21,7 @@ func TestHelpIsShort(t *testing.T) {
 	const maxLines = 50
 	help := shortHelp()
 
-	equal(t, "flags", describedFlags(help), commonFlags)
+	equal(t, "flags", describedFlags(help), commonFlags())
 	if lines := strings.Count(help, "\n"); lines > maxLines {
 		t.Errorf("got %d lines, want at most %d", lines, maxLines)
 	}
