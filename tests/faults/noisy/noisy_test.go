@@ -109,7 +109,7 @@ func launch(t *testing.T, a attack, node *testserver.Node) tlsPorts {
 
 // confine moves a server to a new memory cgroup below parent, where the kernel kills it if it needs more than maxResident.
 func confine(t *testing.T, node *testserver.Node, parent string) {
-	group, err := os.MkdirTemp(parent, "semserver-noisy-")
+	group, err := os.MkdirTemp(parent, "semserver-noisy-") //nolint:usetesting // the directory is the cgroup
 	if err != nil {
 		t.Fatal(err)
 	}
