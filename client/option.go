@@ -13,10 +13,9 @@ import (
 // Option configures one call to Acquire or Do.
 type Option func(*request)
 
-// Capacity creates the semaphore with n permits if it does not exist. It never resizes one.
-//
-// If another Acquire has created the semaphore with more than n permits, Acquire returns ErrConflict. Otherwise,
-// more jobs could run at once than this caller expects.
+// Capacity limits the permits in use to n while this caller holds one, and creates the semaphore if it does not exist.
+// If callers disagree, the lowest number among the holders applies. A capacity that an operator has set, as with
+// [Client.Resize], overrules them all.
 func Capacity(n int64) Option { return func(r *request) { r.capacity = &n } }
 
 // Permits acquires n permits at once, all or nothing. The default is 1.
@@ -193,8 +192,8 @@ func (r *request) validate() error {
 		return fmt.Errorf("permits must be 1 to %d, not %d", int64(semaphore.MaxCapacity), r.permits)
 	case r.cost != nil && *r.cost < 1:
 		return fmt.Errorf("cost must be at least 1, not %d", *r.cost)
-	case r.capacity != nil && (*r.capacity < 0 || *r.capacity > semaphore.MaxCapacity):
-		return fmt.Errorf("capacity must be 0 to %d, not %d", int64(semaphore.MaxCapacity), *r.capacity)
+	case r.capacity != nil && (*r.capacity < 1 || *r.capacity > semaphore.MaxCapacity):
+		return fmt.Errorf("capacity must be 1 to %d, not %d", int64(semaphore.MaxCapacity), *r.capacity)
 	case len(r.group) > semaphore.MaxName:
 		return fmt.Errorf("group must be at most %d bytes, not %d", semaphore.MaxName, len(r.group))
 	case r.priority < 0 || r.priority > semaphore.MaxPriority:

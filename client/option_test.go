@@ -14,7 +14,7 @@ func TestRequestSendsOnlyGivenOptions(t *testing.T) {
 		" LEASE 1000 WAIT 1 ASYNC tag":        {Lease(time.Second), Wait(time.Microsecond)},
 		" OWNER me PERSIST FRESH":             {Persist(), Takeover(), Exclusive()},
 		" COST 12":                            {Cost(12)},
-		" PERMITS 2 SLOTS CAPACITY 0 LABEL x": {Permits(2), Capacity(0), Label("x")},
+		" PERMITS 2 SLOTS CAPACITY 3 LABEL x": {Permits(2), Capacity(3), Label("x")},
 	} {
 		r, err := newRequest("s", append([]Option{Holder("h"), Wait(0)}, options...))
 		wantErr(t, err, nil)

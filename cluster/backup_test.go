@@ -148,7 +148,8 @@ func TestRestoreEndsWaitsOnEveryNode(t *testing.T) {
 	f := formed(t, "a", "b", "c")
 	ended := make(chan semaphore.Reply, len(f.nodes))
 	for name, n := range f.nodes {
-		wait := semaphore.Acquire{Key: name, Holder: "h", Permits: 1, Wait: time.Hour, Create: true}
+		paused := semaphore.NewTemplate(semaphore.SomeInt(0), semaphore.Settings{}, nil)
+		wait := semaphore.Acquire{Key: name, Holder: "h", Permits: 1, Wait: time.Hour, Template: paused}
 		testutil.Await(t, func() error {
 			reply := n.Do([]semaphore.Request{wait})[0]
 			if reply.Err == nil {

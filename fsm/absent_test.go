@@ -27,7 +27,8 @@ func TestPositionIsKeptForFiveSecondsAcrossASnapshot(t *testing.T) {
 func TestGlobalQueueLimitEvictsAbsenteesOfOtherSemaphores(t *testing.T) {
 	n := withAbsentee(t)
 	n.limits.MaxWaitersAll = 2
-	wantQueued(t, n.at(10_000, semaphore.Acquire{Key: "other", Holder: "c", Permits: 1, Wait: time.Hour, Create: true}))
+	n.at(10_000, semaphore.Create{Key: "other"})
+	wantQueued(t, n.at(10_000, semaphore.Acquire{Key: "other", Holder: "c", Permits: 1, Wait: time.Hour}))
 	if a := n.s.absent.oldest(); a != nil {
 		t.Errorf("absentee %+v was not evicted", a)
 	}

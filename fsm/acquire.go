@@ -43,8 +43,8 @@ func checkAcquire(req *semaphore.Acquire) *semaphore.Error {
 	if max(len(req.Holder), len(req.Group), len(req.Owner)) > maxText {
 		return semaphore.OutOfRange("the length of a name")
 	}
-	if req.Create {
-		return checkCapacity(req.Capacity)
+	if req.Create && (req.Capacity < 1 || req.Capacity > semaphore.MaxCapacity) {
+		return semaphore.OutOfRange("CAPACITY")
 	}
 	return nil
 }
@@ -110,16 +110,10 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Reply {
 	absent := s.absent.find(req.Key, req.Holder) // may be nil
 
-	// If the client that created the semaphore chose a larger capacity, this request relies on a limit
-	// that would not be enforced. An absentee is exempt, because it has been admitted before.
-	expectsLess := req.Create && req.Capacity < sem.rec.capacity
-	if sem.rec.fromClients && expectsLess && absent == nil {
-		return reject(semaphore.CapacityConflict(req.Key, sem.rec.capacity, req.Capacity))
-	}
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
-	if err := sem.checkSize(req.Group, req.Permits, costOf(req)); err != nil {
+	if err := sem.checkRequest(req); err != nil {
 		return reject(err)
 	}
 
@@ -128,7 +122,7 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 	if absent != nil && absent.canReturn(sem, req) {
 		arrival = absent.arrival
 	}
-	if sem.canGrant(req.Permits) && sem.wouldBeNext(req, sem.vacantSortKey(arrival, req.Priority)) {
+	if sem.canGrant(req.Permits, capacityOf(req)) && sem.wouldBeNext(req, sem.vacantSortKey(arrival, req.Priority)) {
 		return s.grantNow(sem, req, absent)
 	}
 	if req.Wait > 0 {
@@ -150,6 +144,7 @@ func (s *State) grantNow(sem *semState, req *semaphore.Acquire, absent *absentee
 	s.removeAbsentee(absent)
 
 	g := newGrant(req.Holder, req.Group, req.Owner, req.Label, costOf(req))
+	g.capacity = capacityOf(req)
 	g.ticket = s.ticket
 	g.origin = originImmediate
 	s.issue(sem, g, req.Permits, s.leaseFor(sem, req))
@@ -205,8 +200,8 @@ func (s *State) reacquire(sem *semState, g *grant, req *semaphore.Acquire) semap
 	return semaphore.Reply{Value: replayed}
 }
 
-// reissue replaces a grant by one with the same slots, cost and age, a new token and a new lease. It counts as a
-// renewal.
+// reissue replaces a grant by one with the same slots, cost, CAPACITY and age, a new token and a new lease. It counts
+// as a renewal.
 func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semaphore.Reply {
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
@@ -222,6 +217,7 @@ func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semap
 
 	g := newGrant(req.Holder, req.Group, req.Owner, req.Label, old.cost())
 	g.setSlots(old.slots())
+	g.capacity = old.capacity
 	g.ticket = s.ticket
 	g.origin = originReissue
 	g.granted = old.granted // or a holder could evade MAXHOLD
@@ -305,6 +301,7 @@ func (s *State) setRequest(w *waiter, req *semaphore.Acquire) {
 	w.setText(req.Holder, req.Group, req.Owner, req.Label)
 	w.priority = req.Priority
 	w.cost = costOf(req)
+	w.capacity = capacityOf(req)
 	w.lease = leaseMicros(req.Lease)
 	w.defaultLease = micros(s.limits.DefaultLease)
 	w.end = s.now.add(micros(req.Wait))
@@ -315,7 +312,7 @@ func (s *State) setRequest(w *waiter, req *semaphore.Acquire) {
 }
 
 // supersede gives a waiter's position to a newer request of the same holder, and rejects the older request. The waiter
-// keeps its arrival, but takes the priority and the cost of the newer request.
+// keeps its arrival, but takes the priority, the cost and the CAPACITY of the newer request.
 func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) semaphore.Reply {
 	if err := checkRepeat(req, w.owner(), w.group()); err != nil {
 		return reject(err)
@@ -330,7 +327,7 @@ func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) sema
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
-	if err := sem.checkSize(req.Group, req.Permits, costOf(req)); err != nil {
+	if err := sem.checkRequest(req); err != nil {
 		return reject(err)
 	}
 	growth := func() int64 { return sizeOfWait(req.Key, textLength(req)) - w.size(req.Key) }
@@ -345,6 +342,6 @@ func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) sema
 		}
 		s.setRequest(w, req)
 	})
-	s.grantWaiters(sem) // the new priority may have changed who is first
+	s.grantWaiters(sem) // it may be first with its new priority, or fit with its new CAPACITY
 	return semaphore.Reply{Value: Queued{}}
 }

@@ -25,7 +25,7 @@ func (s *State) reportSetup(change semaphore.Change) {
 }
 
 func (sem *semState) setup() semaphore.Setup {
-	return semaphore.Setup{Capacity: semaphore.SomeInt(sem.rec.capacity), Settings: sem.rec.settings.Value()}
+	return semaphore.Setup{Capacity: semaphore.SomeInt(sem.capacity()), Settings: sem.rec.settings.Value()}
 }
 
 // groupSetup returns the override of a group, which is zero if the group does not exist.

@@ -33,13 +33,13 @@ func (sem *semState) checkScheduling() error {
 	}
 
 	for _, w := range sem.queued() {
-		if sem.rec.hasReviewed(w) && sem.checkSize(w.group(), w.permits, w.cost) != nil {
+		if sem.rec.hasReviewed(w) && sem.checkWaiter(w) != nil {
 			return fmt.Errorf("%q waits for more than it can ever get", w.holder())
 		}
 	}
 
 	hasBacklog := sem.rec.unserved || sem.rec.reviewing
-	if !hasBacklog && (sem.nextToGrant() != nil || sem.toPassOver() != nil) {
+	if !hasBacklog && (sem.nextToGrant() != nil || sem.stranded() != nil || sem.toPassOver() != nil) {
 		return errors.New("the next waiter could have been granted")
 	}
 	return nil
@@ -151,6 +151,15 @@ func (t *Stats) add(sem *semState) {
 func (s *State) checkSemaphore(sem *semState) error {
 	if err := s.checkGrants(sem); err != nil {
 		return err
+	}
+	var want capacities
+	for g := range sem.rec.grants.all {
+		if sem.counts(g.capacity) {
+			want.add(g.capacity)
+		}
+	}
+	if got := sem.capacities; got.lowest != want.lowest || got.atLowest != want.atLowest {
+		return fmt.Errorf("capacities %+v, want %+v", got, want)
 	}
 	if err := sem.checkSlots(); err != nil {
 		return err

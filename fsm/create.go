@@ -34,14 +34,14 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 	}
 
 	if !req.IfAbsent {
-		if err := sem.rec.checkMatches(req); err != nil {
+		if err := sem.checkMatches(req); err != nil {
 			return reject(err)
 		}
 	}
 	s.lastToken = max(s.lastToken, req.MinToken)
 
 	// With IFABSENT, the request may name another capacity than the clients'. No operator has chosen theirs then.
-	setsCapacity := sem.rec.fromClients && req.Capacity == sem.rec.capacity
+	setsCapacity := sem.rec.fromClients && req.Capacity == sem.capacity()
 	if !setsCapacity && !sem.rec.implicit {
 		return semaphore.Reply{}
 	}
@@ -49,13 +49,14 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 	before := sem.setup()
 	if setsCapacity {
 		s.setCapacity(sem, req.Capacity)
+		s.startReview(sem)
 	}
 	if sem.rec.implicit {
 		s.confirm(sem, req.Settings.Idle)
 	}
 	s.revise(sem)
 	s.reportSetup(semaphore.Change{Kind: semaphore.ChangeResized, Key: req.Key, User: req.User, Before: before, After: sem.setup()})
-	s.schedule(sem)
+	s.grantWaiters(sem)
 	return semaphore.Reply{}
 }
 
@@ -67,16 +68,16 @@ func (s *State) checkSemaphoreLimit() *semaphore.Error {
 }
 
 // checkMatches returns a conflict unless the semaphore is as req describes it.
-func (r *record) checkMatches(req *semaphore.Create) *semaphore.Error {
-	stored := r.settings.Value()
-	if r.implicit {
+func (sem *semState) checkMatches(req *semaphore.Create) *semaphore.Error {
+	stored := sem.rec.settings.Value()
+	if sem.rec.implicit {
 		// The IDLE of an implicit semaphore is only a default, so a different IDLE in req is no conflict.
 		stored = stored.With(semaphore.Settings{Idle: req.Settings.Idle})
 	}
-	if req.Capacity == r.capacity && stored.With(req.Settings) == stored {
+	if req.Capacity == sem.capacity() && stored.With(req.Settings) == stored {
 		return nil
 	}
-	return req.Conflict(r.capacity, stored)
+	return req.Conflict(sem.capacity(), stored)
 }
 
 // confirm is for an implicit semaphore that an operator has changed. It replaces the default IDLE, which would delete
@@ -131,15 +132,14 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 		return reject(err)
 	}
 
-	// If a limit goes down, a waiter may be asking for more permits than it can ever get, and must be rejected. The
-	// same can happen when the capacity rises from 0, because capacity 0 accepts waiters of any size.
-	capacityMayBeLower := req.Capacity.Set && (req.Capacity.Value < sem.rec.capacity || sem.rec.capacity == 0)
-	limitsMayBeLower := capacityMayBeLower || policyOf(settings) != sem.rec.policy()
+	// If a limit goes down, a waiter may be asking for more than it can ever get, and must be rejected.
+	policyChanges := policyOf(settings) != sem.rec.policy()
+	capacityMayBeLower := false
 
 	before := sem.setup()
 	rec := s.mutable(sem)
 	if req.Capacity.Set {
-		s.setCapacity(sem, req.Capacity.Value)
+		capacityMayBeLower = s.setCapacity(sem, req.Capacity.Value)
 	}
 	s.setSettings(sem, settings)
 	s.revise(sem)
@@ -153,7 +153,7 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	}
 	s.reportSetup(semaphore.Change{Kind: semaphore.ChangeResized, Key: req.Key, User: req.User, Before: before, After: sem.setup()})
 
-	if limitsMayBeLower {
+	if capacityMayBeLower || policyChanges {
 		s.startReview(sem)
 	}
 	s.grantWaiters(sem)

@@ -256,8 +256,8 @@ func (g *generator) acquire() semaphore.Acquire {
 	if g.chance(70) {
 		q.Wait = ms(int64(g.n(1, 150)))
 	}
-	if g.chance(30) {
-		q.Create, q.Capacity = true, int64(g.n(0, 4))
+	if g.chance(60) {
+		q.Create, q.Capacity = true, int64(g.n(1, 6))
 	}
 	if len(g.templates) > 0 && g.chance(40) {
 		q.Template = pick(g, g.templates...)
@@ -321,7 +321,7 @@ func (g *generator) request() semaphore.Request {
 	case d <= 90:
 		return semaphore.Create{Key: g.key(), Capacity: int64(g.n(0, 4)), Settings: g.settings(), MinToken: token, IfAbsent: g.chance(30)}
 	case d <= 97:
-		return semaphore.Resize{Key: g.key(), Capacity: semaphore.SomeInt(int64(g.n(0, 5))), Settings: g.settings()}
+		return semaphore.Resize{Key: g.key(), Capacity: g.optionalInt(0, 1, 2, 3, 4, 5), Settings: g.settings()}
 	case d <= 98:
 		return semaphore.Reconcile{Key: g.key()}
 	case d <= 99:

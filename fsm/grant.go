@@ -21,8 +21,8 @@ type grant struct {
 	epoch uint32 // see State.epoch
 }
 
-// grantExtra holds what few grants need. One more word in grant itself would cost every holder 16 bytes, because of the
-// allocator's size classes. It does not change once the grant is issued.
+// grantExtra holds what few grants need. In grant itself, it would cost every holder 16 more bytes.
+// It does not change once the grant is issued.
 type grantExtra struct {
 	scattered []semaphore.Range // nil if the slots are contiguous
 	cost      int64

@@ -54,13 +54,14 @@ func (s *State) position(req *semaphore.Position) semaphore.Reply {
 
 func (s *State) info(sem *semState) *semaphore.Info {
 	rec := sem.rec
+	usage := sem.usage()
 	info := &semaphore.Info{
 		Name:           rec.name,
-		Usage:          sem.usage(),
+		Usage:          usage,
 		CapacitySource: sem.capacitySource(),
-		Excess:         max(0, sem.inUse-rec.capacity),
+		Excess:         max(0, usage.InUse-usage.Capacity),
 		Quarantined:    sem.quarantined,
-		FencingRows:    max(rec.capacity, sem.slots.top),
+		FencingRows:    max(usage.Capacity, sem.slots.top),
 		Holders:        int64(sem.grants.len()),
 		LastToken:      rec.lastToken,
 		MinToken:       s.lastToken,

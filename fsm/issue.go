@@ -51,10 +51,13 @@ func (s *State) free(sem *semState, groupName string, slots []semaphore.Range) {
 // issue assigns slots, a token and a lease (in microseconds) to g, and adds g to sem. It is the only function that
 // hands out permits. The caller must have called charge.
 func (s *State) issue(sem *semState, g *grant, permits, lease int64) {
-	if permits > sem.available() {
+	if permits > sem.availableFor(g.capacity) {
 		// Stopping the node is better than letting too many holders reach the resource.
 		panic(fmt.Sprintf("fsm: semaphore %q: grant of %d permits with %d in use and %d in quarantine exceeds the capacity %d",
-			sem.rec.name, permits, sem.inUse, sem.quarantined, sem.rec.capacity))
+			sem.rec.name, permits, sem.inUse, sem.quarantined, sem.capacityFor(g.capacity)))
+	}
+	if sem.counts(g.capacity) {
+		s.mutable(sem).capacity = g.capacity
 	}
 
 	gapsBefore := sem.slots.sizeOfGaps()
@@ -85,6 +88,9 @@ func (s *State) addGrant(sem *semState, g *grant) {
 	g.epoch = s.epoch
 	s.mutable(sem).grants.add(g)
 	sem.grants.add(g)
+	if sem.counts(g.capacity) {
+		sem.capacities.add(g.capacity)
+	}
 
 	permits := g.permits()
 	sem.inUse += permits
@@ -113,6 +119,9 @@ func (s *State) removeGrant(sem *semState, g *grant) {
 	rec := s.mutable(sem)
 	rec.grants.remove(g)
 	sem.grants.remove(g)
+	if sem.counts(g.capacity) {
+		sem.capacities.remove(g.capacity)
+	}
 
 	permits := g.permits()
 	sem.inUse -= permits

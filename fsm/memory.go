@@ -14,7 +14,7 @@ const (
 	semaphoreBytes   = 768
 	schedulerBytes   = 1536 // includes the group ""
 	groupBytes       = 768
-	grantBytes       = 208
+	grantBytes       = 224
 	quarantinedBytes = 128 // less than grantBytes, because an expired grant turns into this
 	costBytes        = 32  // for a grant whose cost is not 1
 

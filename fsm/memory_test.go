@@ -178,6 +178,9 @@ func memoryWorkloads() map[string][]semaphore.Request {
 		"quarantine": with(n, semaphore.Settings{Quarantine: semaphore.Some(time.Hour)},
 			acquires(func(_ int, q *semaphore.Acquire) { q.Lease = time.Millisecond })),
 		"holders with costs": with(n, plain, acquires(func(_ int, q *semaphore.Acquire) { q.Cost = 2 })),
+		"holders with different capacities": times(n, func(i int) requests {
+			return requests{semaphore.Acquire{Key: "k", Holder: name(i), Permits: 1, Create: true, Capacity: int64(n + i)}}
+		}),
 		"gaps": slices.Concat(with(n, plain, acquires(unchanged)),
 			times(n/2, func(i int) requests { return requests{release(name(2 * i))} })),
 		"group settings": with(1, plain, func(i int) requests {

@@ -122,7 +122,7 @@ func (s *modelSem) wouldBeNext(w *modelWaiter) bool {
 	g := s.group(w.group)
 	before := *g
 	s.rank(g)
-	g.passedOver = g.passedOver || s.crowds(g)
+	g.passedOver = g.passedOver || (s.free() > 0 && s.crowds(g))
 	next := s.next(append(slices.Clone(s.round), w.group))
 	*g = before
 	s.queue = without(s.queue, w)
@@ -131,7 +131,7 @@ func (s *modelSem) wouldBeNext(w *modelWaiter) bool {
 
 func (s *modelSem) tooMany(group string, permits, cost int64) bool {
 	exceeds := func(n, limit int64) bool { return 0 < limit && limit < n }
-	return exceeds(permits, s.capacity) || exceeds(permits, s.row(group).Limit) ||
+	return (!s.fromClients && exceeds(permits, s.capacity)) || exceeds(permits, s.row(group).Limit) ||
 		exceeds(cost, s.set.Budget.Amount) || exceeds(cost, s.group(group).throttle.budget.limit.Amount)
 }
 

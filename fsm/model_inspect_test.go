@@ -74,9 +74,9 @@ func (m *model) listWaiters(s *modelSem, q semaphore.Waiters) *semaphore.WaiterP
 func (m *model) info(s *modelSem) *semaphore.Info {
 	info := &semaphore.Info{
 		Name: s.name, Usage: s.usage(), Holders: int64(len(s.grants)), Waiters: int64(len(s.queue)),
-		LastToken: s.lastToken, MinToken: m.lastToken, Revision: s.revision, Settings: s.set, Counters: s.counters, FencingRows: s.capacity,
+		LastToken: s.lastToken, MinToken: m.lastToken, Revision: s.revision, Settings: s.set, Counters: s.counters, FencingRows: s.usage().Capacity,
 	}
-	if s.provisional {
+	if s.fromClients {
 		info.CapacitySource = semaphore.CapacityFromClients
 	}
 	info.Excess = max(0, info.InUse-info.Capacity)

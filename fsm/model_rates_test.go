@@ -66,7 +66,7 @@ func (s *modelSem) rank(g *modelGroup) {
 	g.ranked = eligible
 }
 
-func (s *modelSem) free() int64 { return s.usage().Available }
+func (s *modelSem) free() int64 { return s.room(0) }
 
 func (s *modelSem) crowds(g *modelGroup) bool {
 	row := s.row(g.name)
@@ -194,7 +194,7 @@ func (m *model) waitReason(s *modelSem, w *modelWaiter) semaphore.WaitReason {
 		return semaphore.WaitPause
 	case row.Limit >= 0 && row.InUse+w.permits > row.Limit:
 		return semaphore.WaitGroupLimit
-	case w.permits > s.free() || max(rate, budget) <= m.now:
+	case w.permits > s.room(w.capacity) || max(rate, budget) <= m.now:
 		return semaphore.WaitCapacity
 	case budget > rate:
 		return semaphore.WaitBudget

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -248,7 +249,7 @@ func (m *model) firstUse(t semaphore.Ticket, q semaphore.Acquire) semaphore.Repl
 	for _, g := range template.Groups {
 		m.setGroup(s, g)
 	}
-	s.implicit, s.provisional = true, !template.Capacity.Set
+	s.implicit, s.fromClients = true, !template.Capacity.Set
 	reply := m.acquire(t, s, q)
 	if reply.Err != nil {
 		m.sems = without(m.sems, s)
@@ -274,17 +275,15 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	m.setRequest(w, t, q)
 	defer m.serve(s)
 	switch {
-	case s.provisional && absent.sem == nil && q.Create && q.Capacity < s.capacity:
-		return code(semaphore.CodeConflict)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
-	case s.tooMany(q.Group, q.Permits, w.cost):
+	case s.exceedsCapacity(q) || s.tooMany(q.Group, q.Permits, w.cost):
 		return code(semaphore.CodeTooMany)
-	case s.wouldBeNext(w) && s.fits(q.Permits):
+	case s.wouldBeNext(w) && s.fits(w):
 		if !m.admit(s, &q, absent, true) {
 			return code(semaphore.CodeOOM)
 		}
-		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, owner: q.Owner, ticket: t, cost: w.cost}
+		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, owner: q.Owner, ticket: t, cost: w.cost, capacity: w.capacity}
 		m.issue(s, g, q.Permits, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 		s.counters.GrantsImmediate++
 		granted := m.describe(s, g, t, false)
@@ -306,9 +305,18 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	return semaphore.Reply{Value: Queued{}}
 }
 
+// exceedsCapacity checks PERMITS against the request's own number, if that counts.
+func (s *modelSem) exceedsCapacity(q semaphore.Acquire) bool {
+	if s.fromClients && q.Create {
+		return q.Permits > q.Capacity
+	}
+	return s.limit(0) > 0 && q.Permits > s.limit(0)
+}
+
 func (m *model) setRequest(w *modelWaiter, t semaphore.Ticket, q semaphore.Acquire) {
 	w.label, w.lease, w.defaultLease = q.Label, askedLease(q.Lease), us(m.limits.DefaultLease)
 	w.owner, w.cost = q.Owner, max(1, q.Cost)
+	w.capacity = q.Capacity
 	w.end, w.graceEnd, w.ticket, w.generated = m.now+us(q.Wait), 0, t, q.GeneratedHolder
 }
 
@@ -357,7 +365,7 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 		return m.noPermit(s, q.Group)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
-	case s.tooMany(q.Group, q.Permits, q.Cost):
+	case s.exceedsCapacity(q) || s.tooMany(q.Group, q.Permits, q.Cost):
 		return code(semaphore.CodeTooMany)
 	case !m.admitRetry(&q, w.label, func() int { return 2 * (len(q.Owner+q.Label) - len(w.owner+w.label)) }):
 		return code(semaphore.CodeOOM)
@@ -367,8 +375,8 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 	if w.priority != q.Priority {
 		w.priority = q.Priority
 		s.place(w)
-		m.serve(s)
 	}
+	m.serve(s)
 	return semaphore.Reply{Value: Queued{}}
 }
 
@@ -469,11 +477,11 @@ func (m *model) create(s *modelSem, q semaphore.Create) semaphore.Reply {
 	if s.implicit {
 		want.Idle = s.set.Idle
 	}
-	if !q.IfAbsent && (want != s.set || q.Capacity != s.capacity) {
+	if !q.IfAbsent && (want != s.set || q.Capacity != s.limit(0)) {
 		return code(semaphore.CodeConflict)
 	}
 	m.lastToken = max(m.lastToken, q.MinToken)
-	setsCapacity := s.provisional && q.Capacity == s.capacity
+	setsCapacity := s.fromClients && q.Capacity == s.limit(0)
 	if s.implicit || setsCapacity {
 		m.revise(s)
 	}
@@ -481,7 +489,8 @@ func (m *model) create(s *modelSem, q semaphore.Create) semaphore.Reply {
 		s.implicit, s.set.Idle, s.unusedSince = false, q.Settings.Idle, m.now
 	}
 	if setsCapacity {
-		s.provisional = false
+		s.capacity, s.fromClients = q.Capacity, false
+		m.rejectTooLarge(s)
 	}
 	return semaphore.Reply{}
 }
@@ -497,7 +506,7 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 	s.scheduled = s.scheduled || needsScheduler(set)
 	s.set = set
 	if q.Capacity.Set {
-		s.capacity, s.provisional = q.Capacity.Value, false
+		s.capacity, s.fromClients = q.Capacity.Value, false
 	}
 	if s.implicit {
 		s.implicit, s.set.Idle = false, q.Settings.Idle
@@ -511,7 +520,8 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 }
 
 func (s *modelSem) usage() semaphore.Usage {
-	return semaphore.Usage{Capacity: s.capacity, InUse: s.inUse(), Available: max(0, s.capacity-int64(len(s.taken())))}
+	next := cmp.Or(s.next(s.round), new(modelWaiter))
+	return semaphore.Usage{Capacity: s.limit(next.capacity), InUse: s.inUse(), Available: s.room(next.capacity)}
 }
 
 func (m *model) delete(s *modelSem, q semaphore.Delete) semaphore.Reply {

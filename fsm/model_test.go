@@ -39,7 +39,7 @@ type modelSem struct {
 	capacity    int64
 	set         semaphore.Settings
 	implicit    bool
-	provisional bool
+	fromClients bool
 	unusedSince int64
 	lastToken   int64
 	revision    int64
@@ -61,6 +61,7 @@ type modelGrant struct {
 	holder, group, label string
 	owner                string
 	token, cost          int64
+	capacity             int64 // 0: none
 	slots                []int64
 	granted, end         int64 // end -1: does not end
 	length               int64 // -1: PERSIST
@@ -74,6 +75,7 @@ type modelWaiter struct {
 	owner                   string
 	priority                time.Duration
 	permits, cost           int64
+	capacity                int64 // 0: none
 	lease, defaultLease     int64
 	enqueued, end, graceEnd int64
 	arrival, sortKey        uint64
@@ -122,8 +124,37 @@ func (s *modelSem) inUse() (n int64) {
 	return n
 }
 
-func (s *modelSem) fits(n int64) bool {
-	return int64(len(s.taken()))+n <= s.capacity && !s.throttle.closed
+// asked returns the CAPACITY of each holder that has one.
+func (s *modelSem) asked() (numbers []int64) {
+	for _, g := range s.grants {
+		if g.capacity > 0 {
+			numbers = append(numbers, g.capacity)
+		}
+	}
+	return numbers
+}
+
+// limit returns the capacity for a request with its own number, which may be 0.
+func (s *modelSem) limit(own int64) int64 {
+	numbers := s.asked()
+	if own > 0 {
+		numbers = append(numbers, own)
+	}
+	if !s.fromClients || len(numbers) == 0 {
+		return s.capacity
+	}
+	return slices.Min(numbers)
+}
+
+func (s *modelSem) room(own int64) int64 { return max(0, s.limit(own)-int64(len(s.taken()))) }
+
+func (s *modelSem) fits(w *modelWaiter) bool {
+	return w.permits <= s.room(w.capacity) && !s.throttle.closed
+}
+
+// stranded reports whether w is too large for the capacity that the clients have left behind.
+func (s *modelSem) stranded(w *modelWaiter) bool {
+	return s.fromClients && len(s.asked()) == 0 && !s.throttle.closed && w.permits > s.limit(w.capacity)
 }
 
 func (s *modelSem) grant(holder string) *modelGrant {
@@ -247,12 +278,18 @@ func (m *model) serve(s *modelSem) {
 		m.updateRound(s)
 		s.passOver(s.round)
 		w := s.next(s.round)
-		if w == nil || !s.fits(w.permits) {
+		if w != nil && s.stranded(w) {
+			m.dropWaiter(s, w, m.now, m.now)
+			m.notify(w, code(semaphore.CodeTooMany))
+			continue
+		}
+		if w == nil || !s.fits(w) {
 			m.forgetIdleGroups(s)
 			return
 		}
 		m.dropWaiter(s, w, m.now, m.now)
 		g := &modelGrant{holder: w.holder, group: w.group, label: w.label, owner: w.owner, ticket: w.ticket, revokeAt: w.graceEnd, waited: true, cost: w.cost}
+		g.capacity = w.capacity
 		m.issue(s, g, w.permits, s.leaseOf(w.lease, w.defaultLease))
 		s.counters.GrantsWaited++
 		granted := m.describe(s, g, w.ticket, false)
@@ -275,6 +312,9 @@ func (m *model) issue(s *modelSem, g *modelGrant, permits, length int64) {
 	g.granted = m.now
 	m.startLease(s, g, length)
 	s.grants = append(s.grants, g)
+	if s.fromClients && g.capacity > 0 {
+		s.capacity = g.capacity
+	}
 	s.group(g.group).taken += permits
 }
 
@@ -338,7 +378,7 @@ func askedLease(d time.Duration) int64 {
 
 func (m *model) describe(s *modelSem, g *modelGrant, t semaphore.Ticket, replayed bool) *semaphore.Grant {
 	granted := &semaphore.Grant{Holder: g.holder, Token: g.token, Slots: asRanges(g.slots), Lease: m.remaining(g.end), Reason: s.reason(g), Replayed: replayed, Reissued: g.fresh && !replayed, Ticket: t}
-	if !s.provisional {
+	if !s.fromClients {
 		granted.OperatorCapacity = s.capacity
 	}
 	return granted

@@ -331,6 +331,8 @@ func (s *State) addStoredGrant(sem *semState, item *grantMessage) (*grant, error
 		return nil, errors.New("grant of unknown origin")
 	case item.extraCost < 0 || item.extraCost == math.MaxInt64:
 		return nil, errors.New("cost out of range")
+	case checkCapacity(g.capacity) != nil:
+		return nil, errors.New("capacity out of range")
 	case !validSlots(item.slots):
 		return nil, errors.New("grant with invalid slots")
 	case sem.grants.find(g.holder()) != nil:
@@ -374,6 +376,8 @@ func (in *snapshotReader) readWaiter(sem *semState) error {
 		return errors.New("waiter from the future")
 	case w.permits < 1 || w.permits > semaphore.MaxCapacity:
 		return errors.New("permits out of range")
+	case checkCapacity(w.capacity) != nil || (sem.counts(w.capacity) && w.capacity < w.permits):
+		return errors.New("capacity out of range")
 	case w.cost < 1:
 		return errors.New("cost out of range")
 	case w.priority < 0 || w.priority > semaphore.MaxPriority:

@@ -197,9 +197,9 @@ func TestRestoreTellsEveryWaiterToRetry(t *testing.T) {
 	s := New()
 	waiters := 0
 	for key, size := range []int{1, semaphore.MaxCount - 1, 2*semaphore.MaxCount + 1, 3} {
-		var requests []semaphore.Request
+		requests := []semaphore.Request{semaphore.Create{Key: fmt.Sprint(key)}}
 		for i := range size {
-			requests = append(requests, semaphore.Acquire{Key: fmt.Sprint(key), Holder: fmt.Sprint(i), Permits: 1, Wait: time.Hour, Create: true})
+			requests = append(requests, semaphore.Acquire{Key: fmt.Sprint(key), Holder: fmt.Sprint(i), Permits: 1, Wait: time.Hour})
 		}
 		applyAll(t, s, 0, requests...)
 		waiters += size

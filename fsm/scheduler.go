@@ -280,7 +280,13 @@ func (sem *semState) wouldBeNext(req *semaphore.Acquire, sortKey uint64) bool {
 	if g.throttle.closed || !sc.withinLimit(&g, req.Permits) {
 		return false
 	}
-	return sc.ranking.wouldBeFirst(&g, sem.available())
+
+	// Only a request with a higher CAPACITY can fit while no permit is free. No group is passed over then.
+	free := sem.available()
+	if free == 0 {
+		free = math.MaxInt64
+	}
+	return sc.ranking.wouldBeFirst(&g, free)
 }
 
 // queueOf returns the waiters of a group by sort key. It may return nil if there are none.

@@ -280,7 +280,8 @@ type storedSemaphore struct {
 	// id increases in the order of creation.
 	id   uint64 `msg:"1"`
 	name string `msg:"2"`
-	// capacity limits new grants. After a Resize, more permits than that can be in use.
+	// capacity limits new grants. After a Resize, more permits than that can be in use. While fromClients is
+	// set, it is only the CAPACITY of the latest grant that had one. Use semState.capacityFor.
 	capacity int64    `msg:"3"`
 	counters counters `msg:"4"`
 	// unusedSince is when the last holder or waiter left. It is meaningless while there is one.
@@ -364,7 +365,9 @@ type storedGrant struct {
 	// because the holder then knows of the grant.
 	// Invariant: a grant with the zero ticket is never revoked.
 	ticket semaphore.Ticket `msg:"6"`
-	origin origin           `msg:"7"`
+	// capacity is the CAPACITY of that Acquire, or 0. See capacity.go.
+	capacity int64  `msg:"8"`
+	origin   origin `msg:"7"`
 
 	// The sizes split text into its parts. The label is what remains after the owner.
 	// Invariant: they add up to at most len(text).
@@ -391,10 +394,13 @@ type storedWaiter struct {
 	sortKey  uint64        `msg:"1"`
 	arrival  uint64        `msg:"2"`
 	priority time.Duration `msg:"3"`
-	// Invariant: semState.checkSize accepts the permits and the cost, unless the waiter is still to be reviewed. A
+	// Invariant: semState.checkWaiter accepts the permits and the cost, unless the waiter is still to be reviewed. A
 	// waiter that can never be granted is rejected.
 	permits int64 `msg:"4"`
 	cost    int64 `msg:"13"`
+	// capacity is the CAPACITY of the request, or 0.
+	// Invariant: it is 0, or at least permits, or an operator has set the capacity.
+	capacity int64 `msg:"14"`
 	// lease is the requested lease in microseconds, 0 if the request named none, or the constant persist.
 	lease int64 `msg:"5"`
 	// defaultLease applies if neither the request nor the semaphore has a lease.

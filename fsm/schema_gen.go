@@ -602,6 +602,9 @@ func packGrantMessage(b []byte, v *grantMessage) []byte {
 	if v.storedGrant.ticket != (semaphore.Ticket{}) {
 		b = packSemaphoreTicket(m.key(b, "\xa16"), &v.storedGrant.ticket)
 	}
+	if v.storedGrant.capacity != 0 {
+		b = msgp.AppendInt64(m.key(b, "\xa18"), v.storedGrant.capacity)
+	}
 	if v.storedGrant.origin != 0 {
 		b = msgp.AppendUint64(m.key(b, "\xa17"), uint64(v.storedGrant.origin))
 	}
@@ -638,6 +641,8 @@ func unpackGrantMessage(u *unpacker) (v grantMessage) {
 			v.storedGrant.revokeAt = Time(u.int64())
 		case "6":
 			v.storedGrant.ticket = unpackSemaphoreTicket(u)
+		case "8":
+			v.storedGrant.capacity = u.int64()
 		case "7":
 			v.storedGrant.origin = origin(u.uint64())
 		case "h":
@@ -676,6 +681,9 @@ func packStoredWaiter(b []byte, v *storedWaiter) []byte {
 	}
 	if v.cost != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa213"), v.cost)
+	}
+	if v.capacity != 0 {
+		b = msgp.AppendInt64(m.key(b, "\xa214"), v.capacity)
 	}
 	if v.lease != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa15"), v.lease)
@@ -728,6 +736,8 @@ func unpackStoredWaiter(u *unpacker) (v storedWaiter) {
 			v.permits = u.int64()
 		case "13":
 			v.cost = u.int64()
+		case "14":
+			v.capacity = u.int64()
 		case "5":
 			v.lease = u.int64()
 		case "6":

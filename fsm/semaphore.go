@@ -76,6 +76,8 @@ type semState struct {
 	waiters *waiters
 	// Invariant: the slots that are not free are those of the grants and the quarantine.
 	slots slots
+	// Invariant: capacities counts the grants that have a CAPACITY. It is empty if an operator has set the capacity.
+	capacities capacities
 
 	// inUse and quarantined are the permits in grants and in quarantine.
 	// Invariant: a new grant never takes their sum above the capacity. State.issue asserts that.
@@ -107,28 +109,41 @@ func (sem *semState) unused() bool { return sem.grants.len() == 0 && sem.waiters
 // taken returns the number of permits that are not free.
 func (sem *semState) taken() int64 { return sem.inUse + sem.quarantined }
 
-func (sem *semState) available() int64 { return max(0, sem.rec.capacity-sem.taken()) }
-
-func (sem *semState) usage() semaphore.Usage {
-	return semaphore.Usage{Capacity: sem.rec.capacity, InUse: sem.inUse, Available: sem.available()}
+// throttled reports whether the semaphore's own throttle is closed.
+func (sem *semState) throttled() bool {
+	return sem.rec.scheduler != nil && sem.rec.scheduler.throttle.closed
 }
 
-// canGrant reports whether that many permits are free and not too scattered, and the semaphore's throttle is open.
-func (sem *semState) canGrant(permits int64) bool {
+// canGrant reports whether that many permits are free for a request with this CAPACITY and not too scattered, and the
+// semaphore's throttle is open.
+func (sem *semState) canGrant(permits, requested int64) bool {
 	if sem.toReview() != nil || sem.toPassOver() != nil {
 		return false // it is not known yet who is next
 	}
-	if permits > sem.available() || !sem.slots.canTake(permits, sem.rec.capacity) {
+	if permits > sem.availableFor(requested) || !sem.slots.canTake(permits, sem.capacityFor(requested)) {
 		return false
 	}
-	return sem.rec.scheduler == nil || !sem.rec.scheduler.throttle.closed
+	return !sem.throttled()
 }
 
-// checkSize rejects a request that can never be granted.
-func (sem *semState) checkSize(groupName string, permits, cost int64) *semaphore.Error {
-	if err := checkAtMost(permits, sem.rec.capacity, "capacity"); err != nil {
+// checkRequest rejects a request that can never be granted.
+func (sem *semState) checkRequest(req *semaphore.Acquire) *semaphore.Error {
+	if err := checkAtMost(req.Permits, sem.maxPermits(capacityOf(req)), "capacity"); err != nil {
 		return err
 	}
+	return sem.checkSize(req.Group, req.Permits, costOf(req))
+}
+
+// checkWaiter is checkRequest for a waiter. It ignores a capacity that clients set; see stranded.
+func (sem *semState) checkWaiter(w *waiter) *semaphore.Error {
+	if err := checkAtMost(w.permits, sem.operatorCapacity(), "capacity"); err != nil {
+		return err
+	}
+	return sem.checkSize(w.group(), w.permits, w.cost)
+}
+
+// checkSize rejects a request that exceeds its group's limit or a budget.
+func (sem *semState) checkSize(groupName string, permits, cost int64) *semaphore.Error {
 	sc := sem.rec.scheduler
 	if sc == nil {
 		return nil

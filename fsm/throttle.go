@@ -188,7 +188,7 @@ func (s *State) waitReason(sem *semState, w *waiter) semaphore.WaitReason {
 		return semaphore.WaitPause
 	case !sc.withinLimit(g, w.permits):
 		return semaphore.WaitGroupLimit
-	case w.permits > sem.available():
+	case w.permits > sem.availableFor(w.capacity):
 		return semaphore.WaitCapacity
 	case budgetReady > max(s.now, rateReady):
 		return semaphore.WaitBudget

@@ -226,7 +226,7 @@ func describe(out *strings.Builder, s *State, o Result) {
 	}
 	s.records.Scan(func(_ uint64, rec *record) bool {
 		m := s.byName.get(rec.name)
-		fmt.Fprintf(out, "state< %s %d of %d, %d available", rec.name, m.inUse, rec.capacity, m.usage().Available)
+		fmt.Fprintf(out, "state< %s %d of %d, %d available", rec.name, m.inUse, m.usage().Capacity, m.usage().Available)
 		if m.quarantined > 0 {
 			fmt.Fprintf(out, ", %d in quarantine", m.quarantined)
 		}

@@ -106,9 +106,10 @@ func (s *State) serve(sem *semState) (unfinished bool) {
 	for sem.waiters != nil {
 		unreviewed := sem.toReview()
 		crowding := sem.toPassOver()
+		stranded := sem.stranded()
 		w := sem.nextToGrant()
 		switch {
-		case unreviewed == nil && crowding == nil && w == nil:
+		case unreviewed == nil && crowding == nil && stranded == nil && w == nil:
 			return false
 		case s.steps <= 0:
 			return true
@@ -117,6 +118,8 @@ func (s *State) serve(sem *semState) (unfinished bool) {
 		case crowding != nil:
 			s.steps--
 			s.updateGroup(sem, crowding.name, func(g *group) { g.place = placeByShare })
+		case stranded != nil:
+			s.rejectWaiter(sem, stranded, checkAtMost(stranded.permits, sem.capacity(), "capacity"))
 		default:
 			s.grantWaiter(sem, w)
 		}
@@ -128,7 +131,7 @@ func (s *State) serve(sem *semState) (unfinished bool) {
 // waiter that does not fit would starve large ones.
 func (sem *semState) nextToGrant() *waiter {
 	w := sem.nextWaiter()
-	if w == nil || !sem.canGrant(w.permits) {
+	if w == nil || !sem.canGrant(w.permits, w.capacity) {
 		return nil
 	}
 	return w
@@ -140,6 +143,7 @@ func (s *State) grantWaiter(sem *semState, w *waiter) {
 	s.dequeue(sem, w, s.now)
 
 	g := newGrant(w.holder(), w.group(), w.owner(), w.label(), w.cost)
+	g.capacity = w.capacity
 	g.ticket = w.ticket
 	g.origin = originQueue
 	g.revokeAt = graceEndOf(w, s.losses) // a disconnected waiter must return in time to keep the grant
@@ -196,7 +200,7 @@ func (sem *semState) toReview() *waiter {
 	if w == nil {
 		return nil
 	}
-	if sem.checkSize(w.group(), w.permits, w.cost) != nil || sem.misranked(w) {
+	if sem.checkWaiter(w) != nil || sem.misranked(w) {
 		return w
 	}
 	return nil
@@ -231,16 +235,21 @@ func (s *State) reviewNext(sem *semState) {
 // review rejects a waiter that asks for more than the capacity, its group's limit or a budget. Otherwise it corrects
 // the place of the waiter's group.
 func (s *State) review(sem *semState, w *waiter) {
-	if err := sem.checkSize(w.group(), w.permits, w.cost); err != nil {
-		s.steps--
-		s.dequeue(sem, w, s.now)
-		s.notify(w, reject(err))
+	if err := sem.checkWaiter(w); err != nil {
+		s.rejectWaiter(sem, w, err)
 		return
 	}
 	if sem.misranked(w) {
 		s.steps--
 		s.refreshGroup(sem, w.group())
 	}
+}
+
+// rejectWaiter ends a wait with an error.
+func (s *State) rejectWaiter(sem *semState, w *waiter, err *semaphore.Error) {
+	s.steps--
+	s.dequeue(sem, w, s.now)
+	s.notify(w, reject(err))
 }
 
 // pageOf returns up to count waiters whose sort keys are above cursor, and the next cursor or 0. See list.

@@ -36,8 +36,9 @@ func TestCloseAnswersWaitersAndLaterRequests(t *testing.T) {
 
 func TestLimitsApplyAcrossSemaphores(t *testing.T) {
 	e := open(t, redisd.Run(t).URL(), func(c *Config) { c.Limits.MaxWaitersAll, c.Limits.MaxSemaphores = 1, 2 })
+	paused := semaphore.NewTemplate(semaphore.SomeInt(0), semaphore.Settings{}, nil)
 	wait := func(key string) semaphore.Reply {
-		return one(e, semaphore.Acquire{Key: key, Holder: "x", Permits: 1, Wait: time.Hour, Create: true})
+		return one(e, semaphore.Acquire{Key: key, Holder: "x", Permits: 1, Wait: time.Hour, Template: paused})
 	}
 	first := wait("a")
 	wantCode(t, outcome(wait("b")), semaphore.CodeQueueFull)

@@ -79,13 +79,6 @@ var (
 // OutOfRange returns the error for an argument that is negative or too large.
 func OutOfRange(name string) *Error { return Errorf(CodeInvalid, "%s is out of range", name) }
 
-// CapacityConflict returns the error for an Acquire whose CAPACITY is smaller than the semaphore's. See
-// Acquire.Capacity.
-func CapacityConflict(key string, capacity, requested int64) *Error {
-	return Errorf(CodeConflict, "semaphore %q has capacity %d, not %d; change it with SEM.RESIZE or: semctl resize %s %d",
-		key, capacity, requested, shellWord(key), requested)
-}
-
 // plainWord matches a key that is safe to paste into a shell.
 var plainWord = regexp.MustCompile(`^\w[\w.:/@-]*$`)
 

@@ -33,13 +33,17 @@ type Acquire struct {
 	Lease           time.Duration // 0: Settings.Lease, or else Limits.DefaultLease; Persist: never expires
 	Wait            time.Duration // counted from the call of Backend.Do; 0: do not wait
 	Async           bool          // the client's connection is not blocked while the request waits
-	Create          bool          // create the semaphore with Capacity if it does not exist
+	Create          bool          // the request has a Capacity, and so creates the semaphore if it does not exist
 
-	// Capacity is used only if the field Create is set.
+	// Capacity is the most permits that this holder is willing to have in use, its own included. It is 1 or more, and is
+	// used only if the field Create is set.
 	//
-	// The capacity of an implicit semaphore is provisional, because it is only the choice of the first client. While
-	// it is provisional, an Acquire with a smaller Capacity gets CapacityConflict, because that client relies on a
-	// limit that would not be enforced. A holder that already holds, waits or is absent is exempt.
+	// If an operator has set the capacity (see CapacitySource), that number wins. Otherwise a request is granted only
+	// while the permits in use stay within its own Capacity and that of every current holder. So a lower number applies
+	// when its request is next in the queue, and a higher one when the last holder of the old one has left. If neither
+	// the request nor a holder has a number, that of the latest grant applies.
+	//
+	// A grant keeps its number until it ends, even if it is replayed or reissued. A permit in quarantine has none.
 	Capacity int64
 	// Template gives a semaphore that this request creates its settings, in the same step. If it has a capacity, the
 	// request creates the semaphore even without Create. It has no effect if the semaphore exists. It may be nil.

@@ -12,7 +12,7 @@ type Template struct {
 	// ID is a digest of the other fields, and never 0. It lets a backend transfer a template once, and refer to it
 	// afterwards.
 	ID uint64
-	// Capacity replaces Acquire.Capacity, and is not provisional. If it is unset, the Acquire must bring a capacity.
+	// Capacity is an operator's, and overrules Acquire.Capacity. If it is unset, the Acquire must bring a capacity.
 	Capacity OptionalInt
 	// Settings.Idle replaces Limits.DefaultIdle. The semaphore is implicit either way.
 	Settings Settings

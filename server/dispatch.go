@@ -127,11 +127,15 @@ func (c *conn) prepare(call *call, args [][]byte) error {
 	}
 	privileged := cmd.privileged
 	if privileged != nil && !c.user.CanRun(privileged.permission) && c.parser.has(privileged.option) {
-		// A template's capacity overrides CAPACITY. The option then has no effect, so it needs no permission.
+		// A template's capacity overrules CAPACITY, so the option needs no permission. But the semaphore may be older
+		// than the template, so the request must not bring its number.
 		acquire, isAcquire := call.request.(semaphore.Acquire)
 		if !isAcquire || !acquire.HasTemplateCapacity() {
 			return errNoCommandPermission(privileged.permission)
 		}
+		acquire.Create = false
+		acquire.Capacity = 0
+		call.request = acquire
 	}
 	if err := authorizeGroup(c.user, call.request); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/testutil"
+	"github.com/semserver/semserver/semaphore"
 )
 
 func TestGrantThatRacesWithDisconnectIsRevoked(t *testing.T) {
@@ -144,9 +145,10 @@ func TestClientThatNeverReadsIsDisconnected(t *testing.T) {
 func TestLogOfStalledClientsIsRateLimited(t *testing.T) {
 	var log testutil.LogBuffer
 	inBubble(t, func(t *testing.T, r *testServer) {
+		r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
 		for range 10 {
 			r.pipe(t).send("PING")
-			r.pipe(t).do("SEM.ACQUIRE k CAPACITY 0 WAIT 1 ASYNC tag")
+			r.pipe(t).do("SEM.ACQUIRE k WAIT 1 ASYNC tag")
 		}
 		time.Sleep(time.Minute)
 	}, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })

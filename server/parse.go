@@ -28,7 +28,7 @@ func parseAcquire(p *parser) semaphore.Request {
 			p.call.tag = p.name("ASYNC")
 			r.Async = true
 		case "CAPACITY":
-			r.Capacity = p.capacity("CAPACITY")
+			r.Capacity = p.integer("CAPACITY", 1, semaphore.MaxCapacity)
 			r.Create = true
 		case "LABEL":
 			r.Label = p.text("LABEL")

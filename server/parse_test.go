@@ -27,8 +27,8 @@ func TestParse(t *testing.T) {
 	ms := time.Millisecond
 	for line, want := range map[string]semaphore.Request{
 		"SEM.ACQUIRE k HOLDER h": semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Label: "127.0.0.1:51234"},
-		"sem.acquire k slots holder h permits 3 wait 3600000 lease 86400000 label l fresh capacity 0": semaphore.Acquire{
-			Key: "k", Holder: "h", Permits: 3, Wait: time.Hour, Lease: 24 * time.Hour, Label: "l", NewToken: true, Create: true},
+		"sem.acquire k slots holder h permits 3 wait 3600000 lease 86400000 label l fresh capacity 5": semaphore.Acquire{
+			Key: "k", Holder: "h", Permits: 3, Wait: time.Hour, Lease: 24 * time.Hour, Label: "l", NewToken: true, Create: true, Capacity: 5},
 		"SEM.ACQUIRE k HOLDER h PERSIST WAIT 0":       semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: semaphore.Persist, Label: "127.0.0.1:51234"},
 		"SEM.ACQUIRE api:x HOLDER h LABEL l":          semaphore.Acquire{Key: "api:x", Holder: "h", Permits: 1, Template: capacityTemplate(20), Label: "l"},
 		"SEM.ACQUIRE b:x HOLDER h LABEL l":            semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Template: capacityTemplate(3), Label: "l"},

@@ -241,7 +241,8 @@ func TestReplayedGrantIsNotRevoked(t *testing.T) {
 
 func TestAsyncRequestOfDisconnectedClientIsNotQueued(t *testing.T) {
 	r := start(t)
-	c := r.dial(t).raw(request("SEM.ACQUIRE k CAPACITY 0 WAIT 60000") + asyncAcquire("stale") + request("SEM.RELEASE k h"))
+	r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
+	c := r.dial(t).raw(request("SEM.ACQUIRE k WAIT 60000") + asyncAcquire("stale") + request("SEM.RELEASE k h"))
 	r.waitFor(t, "k", 0, 1)
 	c.CloseWrite(t)
 	c.want("*-1\r\n*-1\r\n:0\r\n")

@@ -41,10 +41,11 @@ func TestOneUserCannotTakeAllConnections(t *testing.T) {
 }
 
 func TestOneUserCannotTakeAllWaiters(t *testing.T) {
-	const wait = "SEM.ACQUIRE k CAPACITY 0 WAIT 1000 ASYNC tag"
+	const wait = "SEM.ACQUIRE k WAIT 1000 ASYNC tag"
 	const full = "QUEUEFULL this user has 2 waiters on this server, its share of --max-waiters-all"
 	_, users := withUsers(t, threeUsers)
 	inBubble(t, func(t *testing.T, r *testServer) {
+		r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
 		app := r.pipe(t).send("AUTH app sesame").want("+OK\r\n")
 		app.send(wait).want("+WAITING\r\n")
 		app.send(wait).want("+WAITING\r\n")
@@ -69,9 +70,10 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 func TestTheOnlyUserHasNoShare(t *testing.T) {
 	_, users := withUsers(t, oneUser)
 	inBubble(t, func(t *testing.T, r *testServer) {
+		r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
 		for range 10 {
 			c := r.pipe(t).send("AUTH app sesame").want("+OK\r\n")
-			c.send("SEM.ACQUIRE k CAPACITY 0 WAIT 1000 ASYNC tag").want("+WAITING\r\n")
+			c.send("SEM.ACQUIRE k WAIT 1000 ASYNC tag").want("+WAITING\r\n")
 		}
 	}, users, withSmallLimits)
 }

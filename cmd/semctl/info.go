@@ -39,6 +39,7 @@ func formatInfo(info client.Info) string {
 	rows := []row{
 		{"name", info.Name},
 		{"capacity", info.Capacity},
+		{"capacity set by", string(info.CapacitySource)},
 		{"in use", info.InUse},
 		{"available", info.Available},
 	}

@@ -175,7 +175,7 @@ paths:
                 lease_ms: {type: integer, format: int64}
                 persist: {type: boolean, description: "The lease never expires."}
                 wait_ms: {type: integer, format: int64, description: "How long to wait in the queue."}
-                capacity: {type: integer, format: int64, description: "Creates the semaphore if it does not exist."}
+                capacity: {type: integer, format: int64, description: "The most permits that may be in use, unless an operator has set the capacity. Creates the semaphore if it does not exist."}
                 label: {type: string}
                 fresh: {type: boolean, description: "Reissues an existing grant with a new token."}
                 group: {type: string}

@@ -47,7 +47,7 @@ func parallelCases() []testCase {
 	return slices.Concat(
 		batchCases(), inspectCases(), capacityCases(), createCases(), fencingCases(), leaseCases(), settingsCases(),
 		waitCases(), fairnessCases(), concurrencyCases(), idempotencyCases(), revokeCases(),
-		provisionalCases(), templateCases(), hangUpCases(), ownerCases(), rateCases(), revisionCases(), oldGrantCases(),
+		clientCapacityCases(), templateCases(), hangUpCases(), ownerCases(), rateCases(), revisionCases(), oldGrantCases(),
 	)
 }
 

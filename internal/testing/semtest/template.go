@@ -57,16 +57,16 @@ func templateWithoutCapacityNeedsOne(s *sem) {
 
 	s.grant(withTemplate("a", 2, t))
 	equal(s, "MAXWAITERS", s.info().Settings.MaxWaiters, semaphore.SomeInt(7))
-	s.wantRejected(semaphore.CodeConflict, s.request(withTemplate("b", 1, t)))
+	s.wantNoPermit(withTemplate("b", 1, t))
 }
 
 func templateLeavesAnExistingSemaphoreAlone(s *sem) {
 	s.grant(withCapacity("a", 2))
 	before := s.info().Settings
 
-	// No operator has chosen the capacity of this semaphore, so it is still provisional.
+	// No operator has chosen the capacity of this semaphore, so the request's own number counts.
 	t := template(1, semaphore.Settings{MaxWaiters: semaphore.SomeInt(7)})
-	s.wantRejected(semaphore.CodeConflict, s.request(withTemplate("b", 1, t)))
+	s.wantNoPermit(withTemplate("b", 1, t))
 	s.grant(semaphore.Acquire{Holder: "b", Template: t})
 	equal(s, "settings", s.info().Settings, before)
 	s.wantUsage(2, 0, 0)

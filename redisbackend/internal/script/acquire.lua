@@ -5,7 +5,7 @@
 --   ticket, label, owner   unpacked from Call.requesters
 --   cost, priority_ms      optional: 1 and 0 if missing
 --   wait_ms, waited_ms     optional: the WAIT, and how much of it has passed
---   capacity               optional: create the semaphore with this capacity if it does not exist
+--   capacity               optional: its CAPACITY, with which it creates the semaphore if that does not exist
 --   template               optional: a packed table with settings for that semaphore, and perhaps another capacity
 --   max_waiters            optional: do not wait if the queue is this long
 --   fresh                  optional: take over the holder's grant or position
@@ -23,10 +23,17 @@ local Acquire = {}
 local function config_to_create(request)
   local template = request.template and cmsgpack.unpack(request.template) or {settings = {}}
   local capacity = template.capacity or request.capacity
-  if not capacity then
+  if not capacity or request.requeued then
     return nil
   end
   return {capacity = capacity, settings = template.settings, implicit = true, from_clients = not template.capacity}
+end
+
+-- max_permits returns the most permits that a request may ask for. A lower CAPACITY of a holder is no reason to reject
+-- it, because it can wait until that holder has left.
+local function max_permits(request)
+  local number = Capacity.of(request)
+  return number > 0 and number or Sem.capacity
 end
 
 -- permits_limit_error rejects a request for more permits than one grant can have.
@@ -139,15 +146,6 @@ local function replace(earlier, request)
   end
 end
 
--- expects_smaller_capacity reports whether two clients disagree: one has created the semaphore with CAPACITY 5, say,
--- and this one sends CAPACITY 2. A grant could then exceed the limit that this client relies on.
-local function expects_smaller_capacity(request)
-  if not request.capacity then
-    return false
-  end
-  return Sem.from_clients == 1 and request.capacity < Sem.capacity
-end
-
 -- is_next reports whether a request may take free permits without passing a waiter.
 local function is_next(request, earlier)
   if Sem.queued == 0 then
@@ -182,9 +180,13 @@ local function count_grantable(request)
   return 1 + Holders.count_new(Call.members, request.index + 1, last)
 end
 
-local function grant_now(request, earlier)
+-- grant_now grants without queueing. limit is the result of Capacity.limit.
+local function grant_now(request, earlier, limit)
   if Call.out_of_memory then
     return 'error', Errors.OUT_OF_MEMORY
+  end
+  if not Capacity.prepare(limit) or not Repair.ensure_slots(request.permits) then
+    return 'deferred'
   end
 
   local count = count_grantable(request)
@@ -198,6 +200,7 @@ local function grant_now(request, earlier)
     count = count,
     permits = request.permits,
     cost = request.cost or 1,
+    capacity = Capacity.of(request),
     lease_ms = request.lease_ms,
     origin = Record.IMMEDIATE,
   })
@@ -261,6 +264,7 @@ local function wait(request, earlier)
     lease_ms = request.lease_ms,
     default_lease_ms = Call.header.default_lease_ms,
     permits = request.permits,
+    capacity = Capacity.of(request),
     server = Call.header.server,
     ticket = request.ticket,
     label = request.label,
@@ -302,7 +306,7 @@ function Acquire.acquire(request)
     if not config then
       return 'error', Errors.NO_SEMAPHORE
     end
-    if not Work.allows(work(request) + Lifecycle.fill_work(config.capacity)) then
+    if not Work.allows(work(request) + Permits.fill_work(config.capacity)) then
       return 'deferred'
     end
     message = create_semaphore(request, config)
@@ -310,7 +314,7 @@ function Acquire.acquire(request)
     if not Work.allows(work(request)) then
       return 'deferred'
     end
-    message = permits_limit_error(request.permits, Sem.capacity)
+    message = permits_limit_error(request.permits, max_permits(request))
   end
   if message then
     return 'error', message
@@ -337,11 +341,22 @@ function Acquire.acquire(request)
     if not Servers.can_notify(earlier) then
       return 'deferred'
     end
-  elseif expects_smaller_capacity(request) then
-    return 'capacity_conflict', Sem.capacity
   end
 
-  message = Leases.request_error(request.lease_ms) or Permits.size_error(request.permits, Sem.capacity)
+  local number = Capacity.of(request)
+  if number > 0 and number ~= Sem.capacity then
+    if number > Limits.MAX_CAPACITY then
+      return 'error', string.format(Errors.CAPACITY_LIMIT, Limits.MAX_CAPACITY, number)
+    end
+    if not Housekeeping.has_expired then
+      -- Housekeeping has skipped that because enough permits are free, but it did not know this number.
+      Holders.store()
+      Housekeeping.expire_grants()
+    end
+  end
+  Capacity.settle() -- the holder's own grant may have just expired
+
+  message = Leases.request_error(request.lease_ms) or Permits.size_error(request.permits, max_permits(request))
   if request.cost and not message then
     message = Throttle.cost_error(request.cost, Sem.budget)
   end
@@ -349,11 +364,9 @@ function Acquire.acquire(request)
     return 'error', message
   end
 
-  if Permits.fit(request.permits) and Throttle.is_open() and is_next(request, earlier) then
-    if not Repair.ensure_slots(request.permits) then
-      return 'deferred'
-    end
-    return grant_now(request, earlier)
+  local limit = Capacity.limit(number)
+  if Permits.fit(request.permits, limit) and Throttle.is_open() and is_next(request, earlier) then
+    return grant_now(request, earlier, limit)
   end
   if request.wait_ms then
     return wait(request, earlier)

@@ -8,7 +8,7 @@ local MAX_REPORTED = 500
 
 -- may_create reports whether the work budget allows creating the semaphore, or it exists already.
 local function may_create(request)
-  return Sem.exists or Work.allows(Lifecycle.fill_work(request.capacity))
+  return Sem.exists or Work.allows(Permits.fill_work(request.capacity))
 end
 
 -- matches reports whether the semaphore has the capacity and the settings of a request.
@@ -34,6 +34,14 @@ local function make_explicit(settings)
   Lifecycle.revise()
 end
 
+-- review_queue serves the waiters after a change of the limits, and starts to reject those that no longer fit.
+local function review_queue()
+  Queue.left_to_raw_clients = 0
+  Queue.serve()
+  Sem.prune_from = 1
+  Queue.prune()
+end
+
 -- change_error rejects a change unless the semaphore exists, and has the revision if_revision. 0 matches any.
 local function change_error(request)
   if not Sem.exists then
@@ -50,6 +58,9 @@ function Admin.create(request)
   if not may_create(request) then
     return 'deferred'
   end
+  if Sem.from_clients == 1 and Work.behind then
+    return 'deferred' -- the capacity may be about to change
+  end
   if not Sem.exists then
     local message = Lifecycle.create({capacity = request.capacity, settings = request.settings})
     if message then
@@ -61,8 +72,9 @@ function Admin.create(request)
 
   -- With if_absent, the request may name another capacity than the clients'. No operator has chosen theirs then.
   if Sem.from_clients == 1 and request.capacity == Sem.capacity then
-    Sem.from_clients = 0
+    Capacity.set(request.capacity)
     Lifecycle.revise()
+    review_queue()
   end
   make_explicit(request.settings)
   Issuer.raise_tokens(request.min_token)
@@ -97,19 +109,14 @@ function Admin.resize(request)
     return 'error', Errors.OUT_OF_MEMORY
   end
 
-  local fill_work = Lifecycle.fill_work(capacity - Sem.capacity)
+  local fill_work = Permits.fill_work(capacity - Sem.capacity)
   if Work.behind or not Work.allows(fill_work + 2 * Work.WAITER * Sem.queued) then
     return 'deferred'
   end
 
-  -- Missing permits stay missing, because a raw client may be about to add itself to Keys.holders.
-  local missing = Permits.missing()
-  Sem.capacity = capacity
-  Permits.free = math.max(0, Permits.unheld() - missing)
   if request.capacity then
-    Sem.from_clients = 0
+    Capacity.set(capacity)
   end
-
   Lifecycle.apply_settings(request.settings)
   Lifecycle.revise()
   make_explicit(request.settings)
@@ -118,12 +125,9 @@ function Admin.resize(request)
   end
 
   -- The result shows the usage after the waiters have been served.
-  Queue.left_to_raw_clients = 0
-  Queue.serve()
-  Sem.prune_from = 1
-  Queue.prune()
+  review_queue()
   Work.spend(fill_work)
-  return 'usage', Permits.usage()
+  return 'usage', Permits.usage(Queue.capacity(Waiters.first()))
 end
 
 -- pause takes duration_ms and if_revision. It answers how long the pause lasts from now.
@@ -206,7 +210,7 @@ function Admin.reconcile(request)
   end
 
   -- Ask before the sweep, which may spend all that is left.
-  local may_fill = Permits.missing() == 0 or Work.allows(Lifecycle.fill_work(Permits.missing()))
+  local may_fill = Permits.missing() == 0 or Work.allows(Permits.fill_work(Permits.missing()))
 
   local has_stale_records = Sem.granted_permits > Permits.held
   if has_stale_records or Sem.holders_lost == 1 then
@@ -219,7 +223,7 @@ function Admin.reconcile(request)
     Housekeeping.reclaimed = math.max(0, Permits.free - free_before) -- the server adds these to the result
     return 'deferred'
   end
-  Work.spend(Lifecycle.fill_work(Permits.missing()))
+  Work.spend(Permits.fill_work(Permits.missing()))
   Permits.free = Permits.unheld()
 
   local restored = math.max(0, Permits.free - free_before)

@@ -283,7 +283,7 @@ func (s *Session) appendRequest(b []byte, op *Op) []byte {
 // appendAcquire appends the request that acquire.lua describes.
 func (s *Session) appendAcquire(b []byte, op *Op, r *semaphore.Acquire) []byte {
 	waits := r.Wait > 0
-	// CAPACITY, the template and FRESH have had their effect when the request was first queued.
+	// The template and FRESH have had their effect when the request was first queued.
 	firstAttempt := !op.Requeued
 	var template packed
 	if r.Template != nil && firstAttempt {
@@ -298,7 +298,7 @@ func (s *Session) appendAcquire(b []byte, op *Op, r *semaphore.Acquire) []byte {
 		{"priority_ms", &semaphore.OptionalDuration{Set: r.Priority > 0, Value: r.Priority}},
 		{"wait_ms", &semaphore.OptionalDuration{Set: waits, Value: r.Wait}},
 		{"waited_ms", &semaphore.OptionalInt{Set: waits, Value: op.Waited.Milliseconds()}},
-		{"capacity", &semaphore.OptionalInt{Set: r.Create && firstAttempt, Value: r.Capacity}},
+		{"capacity", &semaphore.OptionalInt{Set: r.Create, Value: r.Capacity}},
 		{"template", &template},
 		{"max_waiters", &semaphore.OptionalInt{Set: r.MaxWaiters > 0, Value: r.MaxWaiters}},
 		{"fresh", r.NewToken && firstAttempt},

@@ -218,7 +218,7 @@ func TestIssuerRefusesToExceedTheCapacity(t *testing.T) {
 	a.want("x@0", acquire("x"))
 
 	// Plant the bug that the assertion is there for.
-	broken := strings.NewReplacer("Permits.fit(request.permits)", "true", "Repair.ensure_slots(request.permits)", "true").Replace(a.library.Source)
+	broken := strings.NewReplacer("Permits.fit(request.permits, limit)", "true", "Repair.ensure_slots(request.permits)", "true").Replace(a.library.Source)
 	a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(broken))
 	a.call.Number++
 	a.call.Ops = []*Op{{Request: acquire("y"), Ticket: 99}}

@@ -28,7 +28,7 @@
 // come before it in this list:
 //
 //	basics      util, keys, call, work, reply, errors, bucket
-//	storage     sem, throttle, permits, slots, record, holders
+//	storage     sem, throttle, permits, capacity, slots, record, holders
 //	grants      grants, leases, issuer, repair
 //	the queue   waiters, servers, queue
 //	upkeep      lifecycle, housekeeping

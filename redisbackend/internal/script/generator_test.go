@@ -22,10 +22,12 @@ type generator struct {
 	*rand.Rand
 	// throttled adds priorities, pauses, rates and budgets. They make grants rare, so only every other seed has them.
 	throttled bool
+	// byClients makes it rare that an operator sets the capacity, after which CAPACITY has no effect.
+	byClients bool
 }
 
 func newGenerator(seed uint64) generator {
-	return generator{Rand: rand.New(rand.NewPCG(seed, 0)), throttled: seed%2 == 1}
+	return generator{Rand: rand.New(rand.NewPCG(seed, 0)), throttled: seed%2 == 1, byClients: seed%4 >= 2}
 }
 
 func pick[T any](g generator, choices ...T) T { return choices[g.IntN(len(choices))] }
@@ -85,9 +87,13 @@ func (g generator) settings() semaphore.Settings {
 func (g generator) request() semaphore.Request {
 	switch g.IntN(12) {
 	case 0:
+		if g.byClients && !g.oneIn(8) {
+			return g.release()
+		}
 		return semaphore.Create{Key: "k", Capacity: g.capacity(), Settings: g.settings(), MinToken: g.Int64N(2), IfAbsent: g.oneIn(2)}
 	case 1:
-		return semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(g.capacity()), Settings: g.settings(), IfRevision: g.expectation()}
+		capacity := semaphore.OptionalInt{Set: !g.byClients, Value: g.capacity()}
+		return semaphore.Resize{Key: "k", Capacity: capacity, Settings: g.settings(), IfRevision: g.expectation()}
 	case 2:
 		return pick[semaphore.Request](g,
 			semaphore.Delete{Key: "k", Force: g.oneIn(2)},
@@ -134,12 +140,18 @@ func (g generator) acquire() semaphore.Acquire {
 		Permits:    pick[int64](g, 1, 1, 1, 2),
 		Lease:      g.lease(),
 		Wait:       pick(g, 0, time.Hour),
-		Create:     g.oneIn(8),
-		Capacity:   g.capacity(),
+		Create:     !g.oneIn(3),
+		Capacity:   1 + g.Int64N(5),
 		NewToken:   g.oneIn(6),
 		MaxWaiters: pick[int64](g, 0, 0, 0, 1, 3),
 	}
-	if g.oneIn(4) {
+
+	// If several leases end in one step, cluster mode serves the queue after each, and Redis mode after all. A waiter
+	// without CAPACITY could notice that, because its capacity can fall when a holder leaves.
+	if r.Wait > 0 {
+		r.Create = true
+	}
+	if g.oneIn(4) && !g.byClients {
 		capacity := pick(g, semaphore.OptionalInt{}, semaphore.SomeInt(g.capacity()))
 		r.Template = semaphore.NewTemplate(capacity, g.settings(), nil)
 	}

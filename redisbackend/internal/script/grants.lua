@@ -43,6 +43,8 @@ end
 
 -- add_to_totals adds count grants like this one to the totals in Sem. A negative count subtracts them.
 function Grants.add_to_totals(grant, count)
+  Capacity.count(grant.capacity, count)
+
   local permits = count * grant.permits
   Sem.grant_count = Sem.grant_count + count
   Sem.granted_permits = Sem.granted_permits + permits
@@ -154,6 +156,7 @@ local function quarantine(grant, free_at)
 
   grant.member = QUARANTINE_PREFIX .. Util.decimal(grant.token)
   grant.origin = Record.QUARANTINED
+  grant.capacity = 0
   grant.expires_at = free_at
   grant.score = free_at
 

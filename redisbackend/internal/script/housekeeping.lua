@@ -5,6 +5,9 @@ local Housekeeping = {
   -- reclaimed is how many permits expiry has freed in this call. Admin.reconcile adds them to its own result and
   -- resets this, so that the server counts them once.
   reclaimed = 0,
+
+  -- has_expired is set if this call has looked for overdue leases.
+  has_expired = false,
 }
 
 local AUDIT_INTERVAL_MS = 1000
@@ -14,6 +17,7 @@ local EVICTED_TTL_MS = 60000
 
 function Housekeeping.begin()
   Housekeeping.reclaimed = 0
+  Housekeeping.has_expired = false
 end
 
 -- is_obsolete reports whether to forget an evicted server.
@@ -65,13 +69,15 @@ local function audit()
   end
 end
 
-local function expire_grants()
+-- expire_grants ends the leases that are overdue.
+function Housekeeping.expire_grants()
   local free_before = Permits.free
   Grants.expire_due(Keys.holders)
   if Sem.has_leases == 1 then
     Grants.expire_due(Keys.leases)
   end
-  Housekeeping.reclaimed = Permits.free - free_before
+  Housekeeping.reclaimed = Housekeeping.reclaimed + Permits.free - free_before
+  Housekeeping.has_expired = true
 end
 
 function Housekeeping.run()
@@ -87,15 +93,17 @@ function Housekeeping.run()
     Waiters.drop_overdue_absent()
   end
 
-  -- Grants.find expires the grants that an operation touches. The others can wait while enough permits are free.
-  local permits_are_needed = Sem.queued > 0 or not Permits.fit(Call.header.demand)
+  -- Grants.find expires the grants that an operation touches. The others can wait while enough permits are free,
+  -- unless they may be what keeps the capacity from changing.
+  local permits_are_needed = Sem.queued > 0 or not Permits.fit(Call.header.demand) or Capacity.is_mixed()
   if Permits.held > 0 and (audit_is_due or permits_are_needed) then
-    expire_grants()
+    Housekeeping.expire_grants()
   end
 
   if Sem.sweep_from > 0 or Sem.rebuilding == 1 then
     Repair.continue()
   end
+  Capacity.settle()
   if Sem.prune_from > 0 then
     Queue.prune()
   end

@@ -83,17 +83,19 @@ function Inspect.info()
 
   local next_expiry_at = math.min(first_expiry(Keys.holders, skipped), first_expiry(Keys.leases, skipped))
 
+  local capacity = Queue.capacity(first_waiter)
+
   return 'info', {
-    usage = Permits.usage(),
+    usage = Permits.usage(capacity),
     capacity_source = Sem.from_clients == 1 and 'clients' or 'operator',
     quarantined = Sem.quarantined_permits,
     missing = Permits.missing(),
     surplus = Permits.free - Permits.available(),
-    fencing_rows = math.max(Sem.capacity, Slots.fencing_rows()),
+    fencing_rows = math.max(capacity, Slots.fencing_rows()),
     holders = math.max(0, Permits.held - Sem.extra_permits - Sem.quarantined_permits),
     waiters = Sem.queued,
     oldest_wait_ms = first_waiter and oldest_wait_ms(first_waiter) or 0,
-    wait_reason = first_waiter and Throttle.wait_reason(Permits.fit(first_waiter.permits)) or 'none',
+    wait_reason = first_waiter and Throttle.wait_reason(Permits.fit(first_waiter.permits, capacity)) or 'none',
     next_start_ms = Throttle.delay_ms(),
     paused_ms = Throttle.paused_ms(),
     budget_available = Throttle.budget_available(),

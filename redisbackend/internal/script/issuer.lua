@@ -31,12 +31,12 @@ function Issuer.take_tokens(count)
 end
 
 -- issue grants free permits to one or more new holders, on the same terms. The caller must have checked
--- Repair.ensure_slots and Throttle.is_open. params has these fields:
+-- Capacity.prepare, Repair.ensure_slots and Throttle.is_open. params has these fields:
 --
 --   members, requesters  parallel lists: the holders, and what Record.encode_requester packs for each
 --   first, count         the part of these lists to use, so that the lists of a batch need no copy
 --   permits              for each holder; it must be 1 if there are several
---   cost                 for each holder
+--   cost, capacity       for each holder
 --   lease_ms             as requested
 --   origin
 --
@@ -54,9 +54,16 @@ function Issuer.issue(params)
   local first_token = Issuer.take_tokens(params.count)
   local slots = Slots.take(total)
 
-  local terms = {granted_at = Call.now, permits = params.permits, cost = params.cost, origin = params.origin}
+  local terms = {
+    granted_at = Call.now,
+    permits = params.permits,
+    cost = params.cost,
+    capacity = params.capacity,
+    origin = params.origin,
+  }
   Leases.start(terms, params.lease_ms)
   Grants.add_to_totals(terms, params.count)
+  Capacity.note_grant(terms.capacity)
 
   -- This loop decides how fast a pipeline of acquires is, so all that the grants share is computed before it.
   local packed_terms = Record.encode_terms(terms)

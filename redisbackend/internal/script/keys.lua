@@ -11,19 +11,20 @@ local Keys = {}
 
 -- LAYOUT lists the keys in the order in which Layout.keys in layout.go passes them.
 local LAYOUT = {
-  {name = 'permits', type = 'list'},  -- permits.lua
-  {name = 'reserved', type = 'list'}, -- permits.lua
-  {name = 'meta', type = 'hash'},     -- sem.lua
-  {name = 'holders', type = 'zset'},  -- holders.lua
-  {name = 'grants', type = 'hash'},   -- holders.lua
-  {name = 'leases', type = 'zset'},   -- grants.lua
-  {name = 'slots', type = 'zset'},    -- slots.lua
-  {name = 'queue', type = 'zset'},    -- waiters.lua
-  {name = 'absent', type = 'zset'},   -- waiters.lua
-  {name = 'waiters', type = 'hash'},  -- waiters.lua
-  {name = 'servers', type = 'hash'},  -- servers.lua
-  {name = 'registry', type = 'zset'}, -- lifecycle.lua; shared by all semaphores
-  {name = 'reply', type = 'string'},  -- main.lua; one per server
+  {name = 'permits', type = 'list'},    -- permits.lua
+  {name = 'reserved', type = 'list'},   -- permits.lua
+  {name = 'meta', type = 'hash'},       -- sem.lua
+  {name = 'holders', type = 'zset'},    -- holders.lua
+  {name = 'grants', type = 'hash'},     -- holders.lua
+  {name = 'leases', type = 'zset'},     -- grants.lua
+  {name = 'slots', type = 'zset'},      -- slots.lua
+  {name = 'capacities', type = 'zset'}, -- capacity.lua
+  {name = 'queue', type = 'zset'},      -- waiters.lua
+  {name = 'absent', type = 'zset'},     -- waiters.lua
+  {name = 'waiters', type = 'hash'},    -- waiters.lua
+  {name = 'servers', type = 'hash'},    -- servers.lua
+  {name = 'registry', type = 'zset'},   -- lifecycle.lua; shared by all semaphores
+  {name = 'reply', type = 'string'},    -- main.lua; one per server
 }
 
 local may_write -- no key can fail the rest of this call

@@ -101,6 +101,7 @@ func (l *Layout) keys(name, server string) []string {
 		stem + "grants",
 		stem + "leases",
 		stem + "slots",
+		stem + "capacities",
 		stem + "queue",
 		stem + "absent",
 		stem + "waiters",

@@ -21,7 +21,7 @@ var sources embed.FS
 // modules lists the Lua files that return a table. Each can use those before it.
 const modules = `
 	util keys call work reply errors bucket
-	sem throttle permits slots record holders
+	sem throttle permits capacity slots record holders
 	grants leases issuer repair
 	waiters servers queue
 	lifecycle housekeeping

@@ -9,11 +9,6 @@ local Lifecycle = {}
 local CREATE_WORK = 20
 local DELETE_WORK = 20
 
--- fill_work returns the cost of adding that many free permits. It bounds the capacity, which may not be valid.
-function Lifecycle.fill_work(permits)
-  return Work.LIST_ELEMENT * math.max(0, math.min(permits, Limits.MAX_CAPACITY))
-end
-
 local function is_registered()
   return redis.call('ZSCORE', Keys.registry, Call.header.semaphore) ~= false
 end
@@ -79,6 +74,7 @@ function Lifecycle.create(config)
   Sem.capacity = config.capacity
   Sem.implicit = config.implicit and 1 or 0
   Sem.from_clients = config.from_clients and 1 or 0
+  Sem.latest_capacity = 0
   Sem.last_used_at = Call.now
   Sem.last_audit_at = Call.now
   if config.implicit then
@@ -94,6 +90,11 @@ function Lifecycle.create(config)
     Sem.idle_ms = 0 -- raw clients use these keys without calls, so the semaphore would look idle and be deleted
   end
 
+  -- Raw clients cannot state a CAPACITY, so that of the request is the operator's. A recreate knows whose it was.
+  if adopts_permits and config.op ~= 'recreate' then
+    Sem.from_clients = 0
+  end
+
   -- Deal with what an earlier semaphore of this name has left.
   Waiters.clear()
   if #Servers.all() > 0 then
@@ -107,7 +108,7 @@ function Lifecycle.create(config)
     Grants.expire_due(Keys.holders)
   end
 
-  Work.spend(CREATE_WORK + Lifecycle.fill_work(config.capacity))
+  Work.spend(CREATE_WORK + Permits.fill_work(config.capacity))
   return nil
 end
 
@@ -115,7 +116,7 @@ end
 function Lifecycle.delete()
   Work.spend(DELETE_WORK)
   Keys.write('ZREM', Keys.registry, Call.header.semaphore)
-  Keys.write('UNLINK', Keys.permits, Keys.reserved, Keys.holders, Keys.grants, Keys.leases, Keys.slots)
+  Keys.write('UNLINK', Keys.permits, Keys.reserved, Keys.holders, Keys.grants, Keys.leases, Keys.slots, Keys.capacities)
   Waiters.clear()
   Servers.notify_deleted()
   Sem.make_tombstone()
@@ -134,7 +135,7 @@ function Lifecycle.clean_up_lost()
   if not was_registered then
     return
   end
-  Keys.write('UNLINK', Keys.leases, Keys.slots)
+  Keys.write('UNLINK', Keys.leases, Keys.slots, Keys.capacities)
   Waiters.clear()
   Keys.write('PEXPIRE', Keys.grants, Sem.TOMBSTONE_TTL_MS)
 end

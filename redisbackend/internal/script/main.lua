@@ -123,6 +123,10 @@ local function run_operations(runs)
         index = index + 1
       end
 
+      if Sem.from_clients == 1 then
+        Capacity.settle()
+      end
+
       -- A backlog of waiters is left to the next call, or it would use up the work budget of the operations.
       if Sem.queued > 0 and not Work.behind then
         Queue.serve()

@@ -188,7 +188,7 @@ func describe(results []Result) []string {
 		case Deleted:
 			continue
 		case *semaphore.Grant:
-			r.Value = []any{value.Holder, value.Lease, value.Reason, value.Replayed, value.Reissued}
+			r.Value = []any{value.Holder, value.Lease, value.Reason, value.Replayed, value.Reissued, value.OperatorCapacity}
 		case *semaphore.Info:
 			value.LastToken, value.FencingRows, value.Groups = 0, 0, 0
 			value.MinToken = 0
@@ -227,7 +227,11 @@ func (s *server) checkInvariants() {
 		return
 	}
 	held, taken := info.InUse+info.Quarantined, map[int64]bool{}
-	s.wantPermits(max(0, info.Capacity-held), held)
+
+	// SEM.INFO shows the CAPACITY of the first waiter, whereas the List follows it only when that waiter is granted.
+	if info.CapacitySource == semaphore.CapacityFromOperator || info.Waiters == 0 {
+		s.wantPermits(max(0, info.Capacity-held), held)
+	}
 	for _, row := range results[1].Value.(*semaphore.HolderPage).Rows {
 		if taken[row.Slot] || row.Slot >= min(info.FencingRows, 5) {
 			s.Fatalf("invalid slot in %+v", results[1].Value)

@@ -14,7 +14,7 @@ type Op struct {
 	// The other fields apply to an Acquire.
 	Ticket     uint64        // unique among all servers, from 1 to 2^53
 	Waited     time.Duration // the part of its Wait that has passed
-	Requeued   bool          // it was queued before, so queue limits, CAPACITY, the template and FRESH no longer apply
+	Requeued   bool          // it was queued before, so it creates nothing, and queue limits and FRESH no longer apply
 	ServerFull bool          // the server has reached Limits.MaxWaitersAll
 }
 

@@ -40,15 +40,39 @@ function Permits.available()
   return math.min(Permits.free, Permits.unheld())
 end
 
--- fit reports whether count permits can be granted.
-function Permits.fit(count)
-  return count <= Permits.free and Permits.held + count <= Sem.capacity
-end
-
 -- missing returns how many permits are neither free nor held. A raw client has popped them, and has either
 -- crashed or not yet sent its ZADD.
 function Permits.missing()
   return math.max(0, Permits.unheld() - Permits.free)
+end
+
+-- available_under is Permits.available as it would be after Permits.resize.
+function Permits.available_under(capacity)
+  if capacity == Sem.capacity then
+    return Permits.available()
+  end
+  return math.max(0, capacity - Permits.held - Permits.missing())
+end
+
+-- fit reports whether count permits can be granted. capacity is optional, and replaces Sem.capacity.
+function Permits.fit(count, capacity)
+  if capacity and capacity ~= Sem.capacity then
+    return count <= Permits.available_under(capacity)
+  end
+  return count <= Permits.free and Permits.held + count <= Sem.capacity
+end
+
+-- fill_work returns the cost of adding that many free permits. It bounds the capacity, which may not be valid.
+function Permits.fill_work(permits)
+  return Work.LIST_ELEMENT * math.max(0, math.min(permits, Limits.MAX_CAPACITY))
+end
+
+-- resize changes the capacity. Missing permits stay missing, because a raw client may be about to add itself to
+-- Keys.holders.
+function Permits.resize(capacity)
+  local missing = Permits.missing()
+  Sem.capacity = capacity
+  Permits.free = math.max(0, Permits.unheld() - missing)
 end
 
 -- size_error rejects a request that can never fit. A capacity of 0 is a pause, in which any request may wait.
@@ -77,12 +101,12 @@ function Permits.release(count)
   end
 end
 
--- usage returns the numbers that clients see.
-function Permits.usage()
+-- usage returns the numbers that clients see under a capacity.
+function Permits.usage(capacity)
   return {
-    capacity = Sem.capacity,
+    capacity = capacity,
     in_use = math.max(0, Permits.held - Sem.quarantined_permits),
-    available = Permits.available(),
+    available = Permits.available_under(capacity),
   }
 end
 

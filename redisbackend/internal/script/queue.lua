@@ -25,9 +25,15 @@ function Queue.begin()
 end
 
 -- remove_if_unservable takes a waiter out of the queue if it has become too large, or if its server is gone. It
--- reports whether it did.
-local function remove_if_unservable(waiter)
-  local too_large = Permits.size_error(waiter.permits, Sem.capacity) or Throttle.cost_error(waiter.cost, Sem.budget)
+-- reports whether it did. is_first says that the waiter is being served.
+local function remove_if_unservable(waiter, is_first)
+  -- A capacity that clients set is final only for a waiter without CAPACITY, when no release can raise it any more.
+  local capacity = Sem.operator_capacity() or 0
+  if is_first and waiter.capacity == 0 and Capacity.is_open() then
+    capacity = Sem.capacity
+  end
+
+  local too_large = Permits.size_error(waiter.permits, capacity) or Throttle.cost_error(waiter.cost, Sem.budget)
   if too_large then
     Waiters.finish(waiter)
     Servers.notify(waiter, 'error', too_large)
@@ -80,6 +86,7 @@ local function grant(waiter)
     count = 1,
     permits = waiter.permits,
     cost = waiter.cost,
+    capacity = waiter.capacity,
     lease_ms = lease_ms,
     origin = Record.WAITED,
   })
@@ -89,7 +96,10 @@ local function grant(waiter)
 end
 
 -- queue_may_take reports whether that many permits are available, besides the one that may be left to raw clients.
-local function queue_may_take(permits)
+local function queue_may_take(permits, capacity)
+  if capacity ~= Sem.capacity then
+    return Permits.fit(permits, capacity) -- the List may have no permit to leave until the capacity has changed
+  end
   return Permits.fit(permits + Queue.left_to_raw_clients)
 end
 
@@ -104,20 +114,21 @@ local function serve_first()
     return false
   end
 
-  local removed = remove_if_unservable(waiter)
+  local removed = remove_if_unservable(waiter, true)
   if removed then
     Work.spend(Work.WAITER + Work.for_texts(waiter))
     return true
   end
 
-  if not queue_may_take(waiter.permits) then
+  local limit = Capacity.limit(waiter.capacity)
+  if not queue_may_take(waiter.permits, limit) then
     return false
   end
   if not Work.allows(Work.for_permits(waiter.permits, waiter.member)) then
     Work.fall_behind()
     return false
   end
-  if not Repair.ensure_slots(waiter.permits) then
+  if not Capacity.prepare(limit) or not Repair.ensure_slots(waiter.permits) then
     return false
   end
 
@@ -129,11 +140,17 @@ end
 -- serve grants permits from the head of the queue. It stops at the first waiter that does not fit, because letting
 -- smaller requests pass would starve large ones.
 function Queue.serve()
-  while Sem.queued > 0 and queue_may_take(1) and Throttle.is_open() do
-    if not serve_first() then
+  while Sem.queued > 0 and Throttle.is_open() do
+    local may_fit = queue_may_take(1, Sem.capacity) or Capacity.is_open()
+    if not may_fit or not serve_first() then
       return
     end
   end
+end
+
+-- capacity returns the capacity as the first waiter finds it, because nobody can pass that waiter. first may be nil.
+function Queue.capacity(first)
+  return Capacity.limit(first and first.capacity or 0)
 end
 
 -- set_timer arranges for a call at the time when the throttle opens, because Redis has no timers. It returns in how many

@@ -7,6 +7,7 @@
 --   granted_at
 --   permits
 --   cost        the estimate that the budget has paid; 0 for a raw holder
+--   capacity    the CAPACITY that it relies on, or 0; see capacity.lua
 --   origin      one of the constants below
 --   token       the fencing token
 --   slot        its lowest slot
@@ -29,7 +30,7 @@ Record.RAW = 5         -- added to Keys.holders by a raw client; has no record, 
 
 -- A record is the following three parts, then the cost unless it is 1, and then more_slots. "Hc0" is a string that is
 -- preceded by its length.
-local TERMS = '<ddddHB'      -- score, expires_at, lease_ms, granted_at, permits, origin
+local TERMS = '<ddddHBI4'    -- score, expires_at, lease_ms, granted_at, permits, origin, capacity
 local FENCE = '<di'          -- token, slot
 local REQUESTER = '<dHc0Hc0' -- ticket, label, owner; appendRequester in call.go packs this too
 local COST = '<d'
@@ -46,7 +47,8 @@ function Record.encode_terms(grant)
   if grant.cost ~= 1 then
     origin = origin + HAS_COST
   end
-  return struct.pack(TERMS, grant.score, grant.expires_at, grant.lease_ms, grant.granted_at, grant.permits, origin)
+  return struct.pack(TERMS,
+    grant.score, grant.expires_at, grant.lease_ms, grant.granted_at, grant.permits, origin, grant.capacity)
 end
 
 -- encode_tail packs what follows the requester. It is empty for most grants.
@@ -80,8 +82,8 @@ function Record.encode(grant)
 end
 
 function Record.decode(member, record)
-  local score, expires_at, lease_ms, granted_at, permits, origin, token, slot, ticket, label, owner, offset =
-    struct.unpack(ALL_PARTS, record)
+  local score, expires_at, lease_ms, granted_at, permits, origin, capacity,
+    token, slot, ticket, label, owner, offset = struct.unpack(ALL_PARTS, record)
   local cost = 1
   if origin > HAS_COST then
     origin = origin - HAS_COST
@@ -96,6 +98,7 @@ function Record.decode(member, record)
     granted_at = granted_at,
     permits = permits,
     cost = cost,
+    capacity = capacity,
     origin = origin,
     token = token,
     slot = slot,
@@ -113,7 +116,7 @@ function Record.score_and_permits(record)
 end
 
 function Record.token(record)
-  return (select(7, struct.unpack(TERMS_AND_FENCE, record)))
+  return (select(8, struct.unpack(TERMS_AND_FENCE, record)))
 end
 
 -- raw returns the grant that stands for a raw client's member of Keys.holders.
@@ -126,6 +129,7 @@ function Record.raw(member, score)
     granted_at = Call.now,
     permits = 1,
     cost = 0,
+    capacity = 0,
     origin = Record.RAW,
     token = 0,
     slot = -1,

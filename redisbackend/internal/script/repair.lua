@@ -25,6 +25,7 @@ end
 function Repair.start_rebuild()
   Keys.write('UNLINK', Keys.slots) -- Sem.slot_gaps may be wrong
   Slots.free_all()
+  Capacity.forget_grants()
   Sem.grant_count = 0
   Sem.granted_permits = 0
   Sem.extra_permits = 0
@@ -47,6 +48,7 @@ function Repair.rebuild_if_damaged()
   local intact = redis.call('HLEN', Keys.grants) == Sem.grant_count
     and redis.call('ZCARD', Keys.slots) == Sem.slot_gaps
     and Sem.next_slot - Sem.slot_gaps == Sem.granted_permits
+    and Capacity.is_intact()
   if not intact then
     Repair.start_rebuild()
   end

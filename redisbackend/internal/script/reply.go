@@ -175,9 +175,6 @@ func (d *decoder) result(kind []byte, op *Op) semaphore.Reply {
 		r.Value = page
 	case "error":
 		r.Err = semaphore.ParseError(d.string())
-	case "capacity_conflict":
-		request, _ := op.Request.(semaphore.Acquire)
-		r.Err = semaphore.CapacityConflict(request.Key, d.int(), request.Capacity)
 	case "create_conflict":
 		request, _ := op.Request.(semaphore.Create)
 		stored := d.config()

@@ -75,11 +75,16 @@ append(THROTTLE_FIELDS, THROTTLE_SETTINGS)
 -- FIELDS lists all other fields. The module that maintains a field states its invariant.
 local FIELDS = {
   -- lifecycle.lua
-  'capacity',
   'implicit',            -- 1 if an acquire has created the semaphore, until a create or a resize confirms it
-  'from_clients',        -- 1 until an operator sets the capacity
   'revision',            -- see Lifecycle.revise
   'last_used_at',        -- where idle_ms counts from
+
+  -- capacity.lua
+  'capacity',
+  'from_clients',        -- 1 until an operator sets the capacity
+  'latest_capacity',
+  'higher_capacities',
+  'other_grants',
 
   -- throttle.lua
   'throttled',           -- 1 if there is a rate, a budget or a pause

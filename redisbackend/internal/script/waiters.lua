@@ -18,6 +18,7 @@
 --   lease_ms          as requested
 --   default_lease_ms  of its server, because another server may issue the grant
 --   permits
+--   capacity          as in a grant
 --   absent
 --   server            the ID of the server that its client is connected to
 --   ticket, label, owner   as in a grant
@@ -28,7 +29,7 @@
 local Waiters = {}
 
 -- A record has the fields above in that order, without the member. It omits the last three if they have their defaults.
-local RECORD = '<dddddHBHc0dHc0Hc0'
+local RECORD = '<dddddHI4BHc0dHc0Hc0'
 local OPTIONS = '<ddd'
 
 local ARRIVALS_PER_MS = 1000
@@ -41,6 +42,7 @@ function Waiters.encode(waiter)
     waiter.lease_ms,
     waiter.default_lease_ms,
     waiter.permits,
+    waiter.capacity,
     waiter.absent and 1 or 0,
     #waiter.server, waiter.server,
     waiter.ticket,
@@ -55,8 +57,8 @@ function Waiters.encode(waiter)
 end
 
 function Waiters.decode(member, record)
-  local arrival, enqueued_at, deadline_at, lease_ms, default_lease_ms, permits, absent, server, ticket, label, owner,
-    options_offset = struct.unpack(RECORD, record)
+  local arrival, enqueued_at, deadline_at, lease_ms, default_lease_ms, permits, capacity, absent,
+    server, ticket, label, owner, options_offset = struct.unpack(RECORD, record)
   local waiter = {
     member = member,
     arrival = arrival,
@@ -65,6 +67,7 @@ function Waiters.decode(member, record)
     lease_ms = lease_ms,
     default_lease_ms = default_lease_ms,
     permits = permits,
+    capacity = capacity,
     absent = absent == 1,
     server = server,
     ticket = ticket,

@@ -55,6 +55,7 @@ local function restore_position(grant, arrival)
     lease_ms = 0,
     default_lease_ms = 0,
     permits = grant.permits,
+    capacity = 0,
     server = '',
     ticket = grant.ticket,
     label = '',

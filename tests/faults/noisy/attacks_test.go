@@ -172,7 +172,7 @@ var attacks = []attack{
 		round: func(a *attacker) {
 			key := a.newID()
 			a.pipeline(1000, func(i int) command {
-				return command{"SEM.ACQUIRE", key, "CAPACITY", 0, "HOLDER", long(i), "LABEL", long(i), "WAIT", 600_000, "ASYNC", a.newID()}
+				return command{"SEM.ACQUIRE", key, "CAPACITY", 1, "HOLDER", long(i), "LABEL", long(i), "WAIT", 600_000, "ASYNC", a.newID()}
 			})
 		},
 		want: "OOM",
@@ -185,7 +185,7 @@ var attacks = []attack{
 			// One semaphore would reach --max-waiters first.
 			key := long(rand.N(100))
 			a.pipeline(1000, func(i int) command {
-				return command{"SEM.ACQUIRE", key, "CAPACITY", 0, "WAIT", 600_000, "ASYNC", long(i)}
+				return command{"SEM.ACQUIRE", key, "CAPACITY", 1, "WAIT", 600_000, "ASYNC", long(i)}
 			})
 		},
 		want: succeeded,
@@ -197,7 +197,7 @@ var attacks = []attack{
 		round: func(a *attacker) {
 			a.pipeline(60, func(i int) command {
 				if i == 0 {
-					return command{"SEM.ACQUIRE", "k", "CAPACITY", 0, "WAIT", 600_000, "ASYNC", a.newID()}
+					return command{"SEM.ACQUIRE", "k", "CAPACITY", 1, "WAIT", 600_000, "ASYNC", a.newID()}
 				}
 				return command{"SEM.CHECK", "k", long(i), 1}
 			})
@@ -210,7 +210,8 @@ var attacks = []attack{
 		clients:   8,
 		round: func(a *attacker) {
 			key := a.newID()
-			a.do("SEM.ACQUIRE", key, "CAPACITY", 0, "WAIT", 600_000, "ASYNC", key)
+			a.do("SEM.CREATE", key, 0)
+			a.do("SEM.ACQUIRE", key, "WAIT", 600_000, "ASYNC", key)
 			a.pipeline(60, func(i int) command { return command{"SEM.CHECK", key, long(i), 1} })
 		},
 		want: succeeded,
@@ -270,9 +271,11 @@ var attacks = []attack{
 		name:    "unfetched_results",
 		clients: 4,
 		round: func(a *attacker) {
+			a.do("SEM.CREATE", a.name, 0)
+
 			// Each request supersedes the previous one, so the queue never has more than one waiter.
 			a.pipeline(1000, func(i int) command {
-				return command{"SEM.ACQUIRE", a.name, "CAPACITY", 0, "HOLDER", "h", "WAIT", 1000, "ASYNC", long(i), "LABEL", long(i)}
+				return command{"SEM.ACQUIRE", a.name, "HOLDER", "h", "WAIT", 1000, "ASYNC", long(i), "LABEL", long(i)}
 			})
 		},
 		want: succeeded,

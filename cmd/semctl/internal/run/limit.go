@@ -28,7 +28,7 @@ func (l Limit) Options() []client.Option {
 	return options
 }
 
-// CapacityWarning returns the capacity of the semaphore and a warning, if that capacity differs from l.Capacity. The
+// CapacityWarning returns the capacity of the semaphore and a warning, if an operator has overruled l.Capacity. The
 // warning is empty if l.Capacity is 0 or the capacity cannot be read.
 func (l Limit) CapacityWarning(ctx context.Context, c *client.Client) (actual int64, warning string) {
 	if l.Capacity == 0 {
@@ -37,7 +37,7 @@ func (l Limit) CapacityWarning(ctx context.Context, c *client.Client) (actual in
 	ctx, cancel := context.WithTimeout(ctx, capacityTimeout)
 	defer cancel()
 	info, err := c.Info(ctx, l.Name)
-	if err != nil || info.Capacity == l.Capacity {
+	if err != nil || info.CapacitySource == client.CapacityFromClients || info.Capacity == l.Capacity {
 		return 0, ""
 	}
 	return info.Capacity, fmt.Sprintf(`capacity is %d, not %d; change it with "semctl resize"`, info.Capacity, l.Capacity)

@@ -39,7 +39,15 @@ func compare(stored *Semaphore, want semfile.Entry) Diff {
 	}
 	want.Settings = semaphore.Settings{}.With(want.Settings) // unsets what is off
 	want.MinToken = max(want.MinToken, have.MinToken)
-	diff := Diff{Name: want.Name, Created: stored == nil, Values: compareValues(have.Values(), want.Values())}
+
+	// The file makes the capacity an operator's, which is a change even if the clients have the same number.
+	haveValues := have.Values()
+	for i, v := range haveValues {
+		if v.Key == "capacity" && stored != nil && stored.fromClients {
+			haveValues[i].Text += " (from clients)"
+		}
+	}
+	diff := Diff{Name: want.Name, Created: stored == nil, Values: compareValues(haveValues, want.Values())}
 
 	overrides := map[string]semfile.Group{}
 	for _, g := range have.Groups {

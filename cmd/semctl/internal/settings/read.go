@@ -43,15 +43,17 @@ type Semaphore struct {
 	Taken  int64 // permits that are held or in quarantine
 	Paused bool
 
-	hasGroups bool // SEM.GROUPS has rows, which need not be overrides
+	fromClients bool // no operator has set the capacity
+	hasGroups   bool // SEM.GROUPS has rows, which need not be overrides
 }
 
 func newSemaphore(info client.Info) *Semaphore {
 	return &Semaphore{
-		Entry:     entryOf(info),
-		Taken:     info.InUse + info.Quarantined,
-		Paused:    info.Paused > 0,
-		hasGroups: info.Groups > 0,
+		Entry:       entryOf(info),
+		fromClients: info.CapacitySource == client.CapacityFromClients,
+		Taken:       info.InUse + info.Quarantined,
+		Paused:      info.Paused > 0,
+		hasGroups:   info.Groups > 0,
 	}
 }
 

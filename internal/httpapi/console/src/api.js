@@ -133,9 +133,8 @@ export const pause = (path, ms, group) => change("POST", `${path}/pause`, { dura
 /** Ends the pause of a group, or that of the whole semaphore if group is undefined. */
 export const resume = (path, group) => revise(path, "pause", () => ({ duration_ms: 0, group }));
 
-/** settingsFor gets the current semaphore, and returns the settings to change. The API always requires a capacity. */
-export const resize = (path, settingsFor) =>
-  revise(path, "resize", (current) => ({ capacity: current.capacity, ...settingsFor(current) }));
+/** settingsFor gets the current semaphore, and returns the settings to change. */
+export const resize = (path, settingsFor) => revise(path, "resize", settingsFor);
 
 /** settingsFor returns the settings to change. What it reads is at least as new as the revision of the change. */
 export const setGroup = (path, group, settingsFor) =>

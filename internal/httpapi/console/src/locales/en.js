@@ -73,6 +73,7 @@ export default {
   full: "Full",
   noneFree: "No free permits",
   tooFewFree: "Large request waits",
+  capacitySource: { operator: "capacity set by an operator", clients: "capacity set by the clients" },
   overCapacity: "Over capacity",
   paused: "Paused",
   throttled: "Throttled",

@@ -69,6 +69,7 @@ export default {
   full: "已满",
   noneFree: "没有空闲许可",
   tooFewFree: "大请求在等待",
+  capacitySource: { operator: "容量由运维人员设定", clients: "容量由客户端设定" },
   overCapacity: "超出容量",
   paused: "已暂停",
   throttled: "限流中",

@@ -98,11 +98,11 @@ function Overview({ overview, history, session, open }) {
   );
 }
 
-function Stats({ in_use, capacity, available, waiters, oldest_wait_ms, time }) {
+function Stats({ in_use, capacity, capacity_source, available, waiters, oldest_wait_ms, time }) {
   const tone = waiters > 0 && "warning";
   return (
     <dl class="card stats">
-      <Stat label={t.inUse}>
+      <Stat label={`${t.inUse} (${t.capacitySource[capacity_source] ?? capacity_source})`}>
         {formatNumber(in_use)} <span class="muted">/ {formatNumber(capacity)}</span>
       </Stat>
       <Stat label={t.available}>{formatNumber(available)}</Stat>

@@ -6,12 +6,13 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// provisionalCases cover the capacity and IDLE of a semaphore that an Acquire created.
-func provisionalCases() []testCase {
+// clientCapacityCases cover the capacity and IDLE of a semaphore that an Acquire created.
+func clientCapacityCases() []testCase {
 	return []testCase{
-		{"SmallerCapacityConflicts", smallerCapacityConflicts},
-		{"LargerCapacityRunsUnderTheLimit", largerCapacityRunsUnderTheLimit},
-		{"KnownHoldersGetNoCapacityConflict", knownHoldersGetNoCapacityConflict},
+		{"LowerCapacityAppliesWhenItsRequestIsNext", lowerCapacityAppliesWhenItsRequestIsNext},
+		{"HigherCapacityAppliesWhenTheOldHoldersHaveLeft", higherCapacityAppliesWhenTheOldHoldersHaveLeft},
+		{"OnlyANewGrantSetsACapacity", onlyANewGrantSetsACapacity},
+		{"WaiterThatTheCapacityHasLeftBehindIsRejected", waiterThatTheCapacityHasLeftBehindIsRejected},
 		{"CreateAndResizeSettleTheSemaphore", createAndResizeSettleTheSemaphore},
 		{"OtherChangesLeaveTheCapacityToClients", otherChangesLeaveTheCapacityToClients},
 	}
@@ -21,33 +22,53 @@ func withCapacity(holder string, capacity int64) semaphore.Acquire {
 	return semaphore.Acquire{Holder: holder, Create: true, Capacity: capacity, Lease: long}
 }
 
-func smallerCapacityConflicts(s *sem) {
-	s.grant(withCapacity("a", 2))
-	reply := s.do(s.request(withCapacity("b", 1)))
-	s.wantCode(semaphore.CodeConflict, reply)
-	equal(s, "message", reply.Err.Error(), semaphore.CapacityConflict(s.key, 2, 1).Error())
-	s.wantUsage(1, 1, 0)
-	s.grant(semaphore.Acquire{Holder: "b"})
+func lowerCapacityAppliesWhenItsRequestIsNext(s *sem) {
+	s.grant(withCapacity("a", 5))
+	revision := s.info().Revision
+	low := s.wait(withCapacity("low", 1))
+	high := s.wait(withCapacity("high", 5))
+	s.wantUsage(1, 0, 2)
+
+	s.release("a")
+	low.granted()
+	s.wantUsage(1, 0, 1)
+
+	s.release("low")
+	high.granted()
+	s.wantUsage(1, 4, 0)
+	equal(s, "revision", s.info().Revision, revision)
 }
 
-func largerCapacityRunsUnderTheLimit(s *sem) {
-	s.grant(withCapacity("a", 2))
-	s.grant(withCapacity("b", 5))
-	s.wantNoPermit(withCapacity("c", 5))
-	s.wantNoPermit(withCapacity("c", 2))
+func higherCapacityAppliesWhenTheOldHoldersHaveLeft(s *sem) {
+	const high = 100_000 // in Redis mode, more free permits than an ordinary call may add
+	s.grant(withCapacity("old", 2))
+	s.grant(withCapacity("a", high))
+	large := withCapacity("b", high)
+	large.Permits = 3
+	waiter := s.wait(large)
+
+	s.release("old")
+	waiter.granted()
+	s.wantUsage(4, high-4, 0)
 }
 
-func knownHoldersGetNoCapacityConflict(s *sem) {
-	s.grant(withCapacity("a", 2))
-	s.grant(withCapacity("b", 2))
+func onlyANewGrantSetsACapacity(s *sem) {
+	s.grant(withCapacity("a", 3))
+	s.wantNoPermit(withCapacity("refused", 1))
 	equal(s, "replayed", s.grant(withCapacity("a", 1)).Replayed, true)
-	first := s.wait(withCapacity("c", 2))
-	second := s.wait(withCapacity("c", 1))
-	first.wantRejected(semaphore.CodeSuperseded)
-	hungUp := second.hangUp()
-	if reply := s.do(second.request); withinGrace(hungUp) {
-		s.wantQueued(reply, second.request)
-	}
+	s.grant(semaphore.Acquire{Holder: "b", Lease: long})
+	s.release("a")
+	s.wantUsage(1, 2, 0)
+}
+
+func waiterThatTheCapacityHasLeftBehindIsRejected(s *sem) {
+	s.grant(withCapacity("a", 3))
+	low := s.wait(withCapacity("low", 1))
+	large := s.wait(semaphore.Acquire{Holder: "large", Permits: 2})
+	s.release("a")
+	low.granted()
+	s.release("low")
+	large.wantRejected(semaphore.CodeTooMany)
 }
 
 func createAndResizeSettleTheSemaphore(s *sem) {
