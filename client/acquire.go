@@ -82,6 +82,7 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 		err = ErrClosed // a closed client cannot renew the grant, so abandon releases it
 	}
 	if err == nil {
+		c.warnIfOverruled(r, g)
 		return c.newPermit(workCtx, r, g, nil), nil
 	}
 
@@ -95,13 +96,26 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	return c.newPermit(workCtx, r, placeholderGrant(), err), nil
 }
 
+// warnIfOverruled logs that an operator's capacity has replaced the request's. It does so once for each pair of
+// numbers, and not for each semaphore, because one resize can change thousands.
+func (c *Client) warnIfOverruled(r *request, g grant) {
+	if r.capacity == nil || g.operator <= 0 || g.operator == *r.capacity {
+		return
+	}
+	if _, warned := c.overruled.LoadOrStore([2]int64{*r.capacity, g.operator}, true); !warned {
+		c.logger.Warn("semserver: an operator has set the capacity, so the one in the code is ignored",
+			"semaphore", r.name, "capacity", g.operator, "ignored", *r.capacity)
+	}
+}
+
 // grant is a successful reply to SEM.ACQUIRE.
 type grant struct {
 	token    int64
 	slots    arrayOf[Slots] // empty if the permits have no slots
 	lease    lease
-	replayed bool // the holder ID already had this grant, and the server has returned it again
-	queued   bool // the request had to wait for it
+	operator int64 // the capacity that an operator has set; not positive if there is none
+	replayed bool  // the holder ID already had this grant, and the server has returned it again
+	queued   bool  // the request had to wait for it
 }
 
 // placeholderGrant returns the grant of work that runs without a permit.
@@ -239,6 +253,9 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 	fields = append(fields, &g.lease.reason)
 	if err := decode(o.reply, fields); err != nil {
 		return grant{}, err
+	}
+	if elements := o.reply.([]any); len(elements) > len(fields) {
+		g.operator, _ = elements[len(fields)].(int64)
 	}
 	if a.permits == 1 && slot >= 0 {
 		g.slots = []Slots{{First: slot, Last: slot}}

@@ -64,6 +64,8 @@ type Client struct {
 	logger   *slog.Logger
 	now      func() time.Duration // a monotonic clock that keeps running while the machine is suspended
 
+	overruled sync.Map // the pairs of capacities that warnIfOverruled has logged
+
 	ctx    context.Context // canceled by Close
 	cancel context.CancelCauseFunc
 

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { onAbort } from "./async.js";
 import type { Context } from "./context.js";
-import { isUnreachable, NoPermitError, QueueFullError, rejection, ServerError } from "./errors.js";
+import { isUnreachable, NoPermitError, QueueFullError, rejection, ServerError, warn } from "./errors.js";
 import { Lease, type RenewalReply } from "./lease.js";
 import { type AcquireOptions, keywordArguments } from "./options.js";
 import { Permit, type SlotRange } from "./permit.js";
@@ -13,7 +13,8 @@ const HOLDER_PREFIX = `${hostname()}-${process.pid}`;
 
 type GrantFields = [holder: string, token: number, slot: number, leaseMs: number, replayed: number];
 /** Only a request with SLOTS gets the ranges. */
-type GrantReply = [...GrantFields, reason: string] | [...GrantFields, ranges: SlotRange[], reason: string];
+type GrantReply = [...GrantFields, ...Reasons] | [...GrantFields, ranges: SlotRange[], ...Reasons];
+type Reasons = [reason: string, operatorCapacity: number];
 
 /** One call to `Client.acquire`. All attempts use the same holder, so a retry never takes a second permit. */
 export class Acquisition {
@@ -113,9 +114,11 @@ export class Acquisition {
 
   /** Turns a grant into a permit with a fresh lease. Returns undefined if the grant has expired on its way. */
   async #accept(reply: GrantReply, requestedAt: number): Promise<Permit | undefined> {
-    const [, token, slot, leaseMs, replayed] = reply;
-    const slots: SlotRange[] = reply.length === 7 ? reply[5] : [[slot, slot]];
-    const reason = reply.at(-1) as string;
+    const [, token, slot, leaseMs, replayed, ranges] = reply;
+    const hasRanges = Array.isArray(ranges);
+    const slots: SlotRange[] = hasRanges ? ranges : [[slot, slot]];
+    const [reason, operatorCapacity = -1] = reply.slice(hasRanges ? 6 : 5) as Reasons;
+    this.#warnIfOverruled(operatorCapacity);
     const grant = { name: this.#name, holder: this.#holder, token, sentAt: requestedAt, leaseMs, reason };
 
     // After a long wait or a lost reply, the lease has started at an unknown time. A renewal restarts it.
@@ -169,6 +172,18 @@ export class Acquisition {
     let message = `no permit of "${this.#name}" was granted within ${this.#options.waitMs} ms`;
     if (retryAfterMs !== undefined) message += `; retry in ${retryAfterMs} ms`;
     return new NoPermitError(message, { retryAfterMs });
+  }
+
+  /** Warns once for each pair of numbers, and not for each semaphore, because one resize can change thousands. */
+  #warnIfOverruled(actual: number): void {
+    const asked = this.#options.capacity;
+    if (asked === undefined || actual <= 0 || actual === asked) return;
+
+    const { overruled } = this.#context;
+    const pair = `${asked} ${actual}`;
+    if (overruled.has(pair)) return;
+    overruled.add(pair);
+    warn(`an operator has set the capacity of "${this.#name}" to ${actual}, so the capacity ${asked} is ignored`);
   }
 
   /** Waits until the work may run without a permit. Returns undefined if it should ask a server again. */

@@ -59,6 +59,7 @@ export class Client {
       waits: new Waits(failover),
       failOpen: new FailOpen(failover),
       lifetime: new Lifetime(),
+      overruled: new Set(),
     };
   }
 

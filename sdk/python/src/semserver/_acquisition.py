@@ -9,6 +9,7 @@ from ._engine import Engine
 from ._errors import NoPermitError, SemserverError, ServerError, UnavailableError, may_fail_open
 from ._failover import jitter
 from ._lease import Lease, minus_margin, now
+from ._threads import warn
 from ._waits import RETRY_DELAY, Request
 
 
@@ -115,8 +116,11 @@ class Acquisition:
 
     async def _accept(self, reply: list[Any]) -> Grant | None:
         """Return the grant with a lease whose start is known, or None if it has already expired."""
-        _, token, slot, lease_ms, replayed, *optional, reason = reply
-        ranges = optional[0] if optional else [(slot, slot)]  # only a request with SLOTS gets the ranges
+        _, token, slot, lease_ms, replayed, *rest = reply
+        ranges = rest.pop(0) if isinstance(rest[0], list) else [(slot, slot)]  # only a request with SLOTS gets them
+        reason, *operator_capacity = rest
+        if operator_capacity:
+            self._warn_if_overruled(operator_capacity[0])
         slots = tuple((first, last) for first, last in ranges)
         lease = Lease(self._request.sent_at, lease_ms, reason)
 
@@ -132,6 +136,14 @@ class Acquisition:
             lease = Lease(renewal.sent_at, lease_ms, reason)
 
         return Grant(token, slot, slots, lease)
+
+    def _warn_if_overruled(self, actual: int) -> None:
+        """Warn once for each pair of numbers, and not for each semaphore, because one resize can change thousands."""
+        asked = self._plan.capacity
+        if asked is None or actual <= 0 or actual == asked or (asked, actual) in self._engine.overruled:
+            return
+        self._engine.overruled.add((asked, actual))
+        warn("an operator has set the capacity of %r to %d, so capacity=%d is ignored", self._plan.name, actual, asked)
 
     async def _cancel_and_release(self) -> None:
         # The token may be unknown. A late copy is harmless without it, because no request uses this holder ID again.

@@ -32,6 +32,8 @@ class Engine:
         self.fail_open = FailOpen(self.failover)
         self.alarms = Alarms()
 
+        self.overruled: set[tuple[int, int]] = set()  # the pairs of capacities that were logged
+
         self.closing = False
         self.on_close: dict[str, Callable[[], None]] = {}  # by holder ID, for each one that waits or holds
         self._cleanups: set[asyncio.Task[None]] = set()

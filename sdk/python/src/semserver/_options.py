@@ -67,6 +67,7 @@ def make_plan(name: str, options: AcquireOptions) -> Plan:
     return Plan(
         name=text("name", name),
         arguments=tuple(arguments),
+        capacity=given.get("capacity"),
         wait=seconds("wait", given.get("wait", math.inf), maximum=math.inf),
         fail_open=fail_open,
         fail_open_limit=limit,

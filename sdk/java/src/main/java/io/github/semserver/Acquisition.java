@@ -188,6 +188,8 @@ final class Acquisition {
     }
 
     private void onGrant(Grant grant) {
+        session.warnIfOverruled(request, grant.operatorCapacity());
+
         // A lease counts from before its request was sent. If that leaves too little of it, or if an earlier attempt
         // started it, a renewal starts it again.
         boolean fresh =

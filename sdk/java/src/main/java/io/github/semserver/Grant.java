@@ -7,10 +7,11 @@ import java.util.List;
  * The server's reply to a successful acquire.
  *
  * @param replayed whether an earlier attempt got this grant
+ * @param operatorCapacity the capacity that an operator has set; not positive if there is none
  */
-record Grant(long token, List<SlotRange> slots, GrantedLease lease, boolean replayed) {
+record Grant(long token, List<SlotRange> slots, GrantedLease lease, boolean replayed, long operatorCapacity) {
     /** What work that runs without a permit gets. */
-    static final Grant NONE = new Grant(0, List.of(), new GrantedLease(Millis.FOREVER, "none"), false);
+    static final Grant NONE = new Grant(0, List.of(), new GrantedLease(Millis.FOREVER, "none"), false, -1);
 
     /**
      * The lease that a grant or a renewal got.
@@ -35,15 +36,18 @@ record Grant(long token, List<SlotRange> slots, GrantedLease lease, boolean repl
         }
     }
 
-    /** Parses [holder, token, slot, lease, replayed, slots, reason]. Only a request with SLOTS gets the slots. */
+    /** Parses [holder, token, slot, lease, replayed, slots, reason, capacity]. Only SLOTS adds the slots. */
     static Grant parse(List<?> fields) {
         long token = (Long) fields.get(1);
         long slot = (Long) fields.get(2);
-        GrantedLease granted = GrantedLease.of((Long) fields.get(3), (String) fields.get(fields.size() - 1));
+        boolean hasSlots = fields.get(5) instanceof List<?>;
+        List<?> reasons = fields.subList(hasSlots ? 6 : 5, fields.size());
+        GrantedLease granted = GrantedLease.of((Long) fields.get(3), (String) reasons.get(0));
+        long operatorCapacity = reasons.size() > 1 ? (Long) reasons.get(1) : -1;
         boolean replayed = (Long) fields.get(4) == 1;
 
         var slots = new ArrayList<SlotRange>();
-        if (fields.size() > 6) {
+        if (hasSlots) {
             for (Object element : (List<?>) fields.get(5)) {
                 List<?> range = (List<?>) element;
                 slots.add(new SlotRange((Long) range.get(0), (Long) range.get(1)));
@@ -51,6 +55,6 @@ record Grant(long token, List<SlotRange> slots, GrantedLease lease, boolean repl
         } else if (slot >= 0) {
             slots.add(new SlotRange(slot, slot));
         }
-        return new Grant(token, List.copyOf(slots), granted, replayed);
+        return new Grant(token, List.copyOf(slots), granted, replayed, operatorCapacity);
     }
 }

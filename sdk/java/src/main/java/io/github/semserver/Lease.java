@@ -95,7 +95,7 @@ final class Lease {
 
     /** Takes over a detached grant. The result fails with {@link PermitLostException} if the server no longer has it. */
     static CompletableFuture<Lease> resume(Session session, Handle handle) {
-        var request = new Request(handle.name(), List.of(), FailOpen.Policy.OFF);
+        var request = new Request(handle.name(), null, List.of(), FailOpen.Policy.OFF);
 
         // The work has failed open in the other process, and goes on without a permit.
         if (handle.token() == 0) {
@@ -108,7 +108,7 @@ final class Lease {
                 .submit(Commands.Kind.REQUEST, session.commandTimeout(), renewal)
                 .thenApply(reply -> {
                     GrantedLease granted = GrantedLease.parse((List<?>) reply.value());
-                    var grant = new Grant(handle.token(), handle.slots(), granted, false);
+                    var grant = new Grant(handle.token(), handle.slots(), granted, false, -1);
                     if (granted.length() == 0) {
                         throw new Lease(session, request, handle.holder(), grant).lost(reportedCause(granted), null);
                     }

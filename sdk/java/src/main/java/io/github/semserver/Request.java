@@ -5,6 +5,7 @@ import java.util.List;
 /**
  * What a {@link DistributedSemaphore} asks for.
  *
+ * @param capacity null if the request names none
  * @param arguments the options of SEM.ACQUIRE that are the same for every attempt
  */
-record Request(String name, List<Object> arguments, FailOpen.Policy failOpen) {}
+record Request(String name, Integer capacity, List<Object> arguments, FailOpen.Policy failOpen) {}

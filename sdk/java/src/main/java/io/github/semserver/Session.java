@@ -44,6 +44,9 @@ final class Session implements Failover.Listener {
     /** The leases that are being renewed. */
     private final Set<Lease> leases = new HashSet<>();
 
+    /** The pairs of capacities that {@link #warnIfOverruled} has logged. */
+    private final Set<List<Long>> overruled = new HashSet<>();
+
     private long acquisitionCount;
 
     /** Once it is set, no request starts, and the loop stops as soon as the cleanup is done. */
@@ -271,6 +274,19 @@ final class Session implements Failover.Listener {
 
     Set<Lease> leases() {
         return leases;
+    }
+
+    /** Warns once for each pair of numbers, and not for each semaphore, because one resize can change thousands. */
+    void warnIfOverruled(Request request, long actual) {
+        Integer asked = request.capacity();
+        if (asked == null || actual <= 0 || actual == asked) {
+            return;
+        }
+        boolean isFirst = overruled.add(List.of(asked.longValue(), actual));
+        if (isFirst) {
+            String message = "an operator has set the capacity of \"%s\" to %d, so the capacity %d is ignored";
+            Background.warn(message.formatted(request.name(), actual, asked), null);
+        }
     }
 
     void checkOpen() {
