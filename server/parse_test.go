@@ -96,7 +96,7 @@ func TestParseErrors(t *testing.T) {
 		"SEM.ACQUIRE k PERMITS 0":                    "PERMITS must be a whole number from 1 to 9007199254740991",
 		"SEM.ACQUIRE k PERMITS 9007199254740992":     "PERMITS must be a whole number from 1 to 9007199254740991",
 		"SEM.ACQUIRE k PERMITS 18446744073709551616": "PERMITS must be a whole number from 1 to 9007199254740991",
-		"SEM.ACQUIRE k CAPACITY -1":                  "CAPACITY must be a whole number from 0 to 9007199254740991",
+		"SEM.ACQUIRE k CAPACITY 0":                   "CAPACITY must be a whole number from 1 to 9007199254740991",
 		"SEM.ACQUIRE k WAIT +1":                      "WAIT must be a whole number of milliseconds from 0 to 3600000, the server's --max-wait",
 		"SEM.ACQUIRE k WAIT 3600001":                 "WAIT must be a whole number of milliseconds from 0 to 3600000, the server's --max-wait",
 		"SEM.ACQUIRE k LEASE 0":                      "LEASE must be a whole number of milliseconds from 1 to 86400000, the server's --max-lease",

@@ -138,3 +138,21 @@ func TestClusterScalingLogsNoError(t *testing.T) {
 		awaitGrants()
 	}
 }
+
+func TestClusterKeepsTheCapacityOfEachHolderThroughALeaderKill(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 3)
+	leader := cluster.Leader()
+	before := leader.Dial()
+	before.Acquire("pool", "CAPACITY", 2, "HOLDER", "low", "LEASE", 600_000)
+	before.Acquire("pool", "CAPACITY", 3, "HOLDER", "high", "LEASE", 600_000)
+
+	leader.Kill()
+
+	c := cluster.Leader().Dial()
+	c.Want(nil, "SEM.ACQUIRE", "pool", "CAPACITY", 9, "HOLDER", "a")
+	c.Want(1, "SEM.RELEASE", "pool", "low")
+	c.Acquire("pool", "CAPACITY", 9, "HOLDER", "a", "LEASE", 600_000)
+	c.Acquire("pool", "CAPACITY", 9, "HOLDER", "b", "LEASE", 600_000)
+	c.Want(nil, "SEM.ACQUIRE", "pool", "CAPACITY", 9, "HOLDER", "c")
+}

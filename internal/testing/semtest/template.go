@@ -42,7 +42,7 @@ func templateGivesAllItsSettings(s *sem) {
 }
 
 func templateCapacityWinsAndIsSettled(s *sem) {
-	for _, requested := range []int64{0, 1, 100} {
+	for _, requested := range []int64{1, 100} {
 		s.grant(withTemplate("a", requested, template(2, semaphore.Settings{})))
 		s.grant(withCapacity("b", 1))
 		s.wantUsage(2, 0, 0)
