@@ -68,6 +68,18 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	if err != nil {
 		return nil, err
 	}
+	if r.outer != nil {
+		r.outer.hasInner.Store(true)
+		if r.outer.ctx.Err() != nil {
+			return nil, context.Cause(r.outer.ctx)
+		}
+
+		var cancel context.CancelCauseFunc
+		ctx, cancel = context.WithCancelCause(ctx)
+		defer cancel(nil)
+		stop := context.AfterFunc(r.outer.ctx, func() { cancel(context.Cause(r.outer.ctx)) })
+		defer stop()
+	}
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}

@@ -86,6 +86,10 @@ func Exclusive() Option { return func(r *request) { r.exclusive = true } }
 // may still be working. That permit stays held until its lease ends.
 func Takeover() Option { return func(r *request) { r.takeover = true } }
 
+// Inside names the permit of an enclosing block whose work needs this permit too. The wait ends with outer's context.
+// If no request inside outer starts its work, outer costs nothing, unless it is settled.
+func Inside(outer *Permit) Option { return func(r *request) { r.outer = outer.state } }
+
 // Label describes the request in lists of holders and waiters.
 func Label(text string) Option { return func(r *request) { r.label = text } }
 
@@ -130,6 +134,8 @@ type request struct {
 	priority   time.Duration
 	maxWaiters int64                                    // 0 for the semaphore's limit
 	onWait     func(ctx context.Context, holder string) // may be nil
+
+	outer *permitState // see Inside; may be nil
 
 	holder       string
 	holderPrefix string // used only for a random holder ID

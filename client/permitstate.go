@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -44,6 +45,9 @@ type permitState struct {
 	// once.
 	unguarded bool
 
+	hasInner  atomic.Bool  // a request has named this permit with Inside
+	innerWork atomic.Int64 // how many of those got a permit that has not ended at the cost 0
+
 	endOnce sync.Once
 	endErr  error
 }
@@ -61,6 +65,10 @@ func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage 
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.renewer = newRenewer(g.lease, c.alarms, s.renew)
+
+	if r.outer != nil {
+		r.outer.innerWork.Add(1)
+	}
 
 	c.renewers.Add(1)
 	s.renewer.start(c.ctx, s.onLoss, s.onRenewerDone)
@@ -213,8 +221,17 @@ func (s *permitState) end(finish func() error) error {
 		s.checkLease() // if the lease has run out unnoticed, finish must report that loss
 
 		s.mu.Lock()
+		neverStarted := s.hasInner.Load() && s.innerWork.Load() == 0
+		if neverStarted && s.realCost == nil && s.request.isOnlyUser() {
+			s.realCost = new(int64(0))
+		}
 		s.ended = true
 		s.mu.Unlock()
+
+		costsNothing := s.realCost != nil && *s.realCost == 0
+		if costsNothing && s.request.outer != nil {
+			s.request.outer.innerWork.Add(-1)
+		}
 
 		s.renewer.stop()
 		s.cancel(ErrReleased)

@@ -42,13 +42,14 @@ export class Acquisition {
   /** Returns a permit or a placeholder. Any cleanup on the server continues in the background. */
   async run(): Promise<Permit> {
     const { lifetime } = this.#context;
-    const { signal } = this.#options;
+    const { signal, inside } = this.#options;
     const stop = (reason: unknown) => {
       this.#stopped ??= { reason };
       this.#interrupt?.(reason);
     };
     const unsubscribeFromClose = lifetime.onClose(stop);
     const unsubscribeFromSignal = signal ? onAbort(signal, stop) : undefined;
+    const unsubscribeFromOuter = inside ? onAbort(inside.signal, stop) : undefined;
 
     try {
       let permit: Permit | undefined;
@@ -65,6 +66,7 @@ export class Acquisition {
     } finally {
       unsubscribeFromClose();
       unsubscribeFromSignal?.();
+      unsubscribeFromOuter?.();
       // The cleanup comes last, because it would also undo a later attempt.
       if (this.#needsCleanup) void lifetime.track(this.#cleanUp());
     }

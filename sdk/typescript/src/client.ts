@@ -75,7 +75,8 @@ export class Client {
     lifetime.checkOpen();
 
     const acquisition = new Acquisition(this.#context, name, { ...options });
-    const permit = await lifetime.track(acquisition.run());
+    const run = () => lifetime.track(acquisition.run());
+    const permit = await (options.inside ? Permit.nest(options.inside, run) : run());
 
     // The work must not start if the lease ran out on its way here.
     if (permit.lost) {

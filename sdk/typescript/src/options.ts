@@ -1,4 +1,5 @@
 import type { ConnectionOptions } from "node:tls";
+import type { Permit } from "./permit.js";
 
 /** Where the servers are, and how to log in. */
 export interface ClientOptions {
@@ -48,6 +49,8 @@ export interface AcquireOptions {
   failOpenLimit?: number | undefined;
   /** Delays each start without a permit by a random time up to this, even beyond `waitMs`. Default: 0. */
   failOpenDelayMs?: number | undefined;
+  /** The permit of an enclosing block. Its loss ends the wait, and it costs nothing if this work never starts. */
+  inside?: Permit | undefined;
   /** Cancels the wait. It has no effect on a permit that is already held. */
   signal?: AbortSignal | undefined;
 }
@@ -133,6 +136,7 @@ const ACQUIRE_CHECKS: Checks<AcquireOptions> = {
   failOpen: checkBoolean,
   failOpenLimit: integerFrom(1),
   failOpenDelayMs: checkDuration,
+  inside: checkObject,
   signal: checkObject,
 };
 

@@ -36,6 +36,21 @@ export class Permit {
   #signal: AbortSignal | undefined;
   #releasing: Promise<void> | undefined;
   #realCost: number | undefined;
+  /** The permit that the option `inside` has named. */
+  #outer: Permit | undefined;
+  /** How many requests inside this permit got one that has not ended at the cost 0. Undefined if there was none. */
+  #innerWork: number | undefined;
+
+  /** Implements the option `inside`: waits for a permit that the work of `outer` needs too. Not for applications. */
+  static async nest(outer: Permit, acquire: () => Promise<Permit>): Promise<Permit> {
+    outer.#innerWork ??= 0;
+    outer.signal.throwIfAborted();
+
+    const inner = await acquire();
+    inner.#outer = outer;
+    outer.#innerWork++;
+    return inner;
+  }
 
   /** Permits come from `Client.acquire` and `Client.resume`. */
   constructor(name: string, holder: string, source: Source) {
@@ -128,6 +143,11 @@ export class Permit {
 
     unreleased.unregister(this);
     this.#leaveGate?.();
+
+    if (this.#innerWork === 0) this.#realCost ??= 0;
+    const outer = this.#outer;
+    if (this.#realCost === 0 && outer) outer.#innerWork = (outer.#innerWork ?? 1) - 1;
+
     this.#releasing = this.#lease?.release(this.#realCost) ?? Promise.resolve();
     return this.#releasing;
   }

@@ -130,3 +130,41 @@ func TestUnusedGrantCostsNothing(t *testing.T) {
 		f.wantInfo("s", "cost_total", 0)
 	})
 }
+
+func TestWorkThatNeverStartedCostsNothing(t *testing.T) {
+	run(t, bothBackends, func(f *fixture) {
+		f.createWithBudget(1)
+		f.setCapacity("open", 1)
+		f.setCapacity("full", 0)
+		c := f.client()
+		inside := func(outer *task, name string) *task { return c.start(name, "wait=0", "inside="+outer.id) }
+
+		// A refusal refunds all enclosing permits.
+		outer := c.hold("s", "cost=300")
+		middle := inside(outer, "open").wantPermit()
+		inside(middle, "full").want("NoPermit")
+		middle.finish()
+		outer.finish()
+		f.wantInfo("s", "cost_total", 0)
+
+		// The estimate stands if some work has run.
+		outer = c.hold("s", "cost=300")
+		inside(outer, "open").wantPermit().finish()
+		inside(outer, "full").want("NoPermit")
+		outer.finish()
+		f.wantInfo("s", "cost_total", 300)
+
+		// A real cost counts in any case.
+		outer = c.hold("s", "cost=300")
+		inside(outer, "full").want("NoPermit")
+		outer.settle(20).finish()
+		f.wantInfo("s", "cost_total", 320)
+
+		// The loss of the enclosing permit ends the wait.
+		outer = c.hold("open", shortLease)
+		inner := f.enqueue(c, "full", "wait=600000", "inside="+outer.id)
+		f.revoke("open", outer)
+		inner.want("PermitLost")
+		outer.wantLost()
+	})
+}

@@ -63,6 +63,9 @@ class Holder:
 
         self._acquired: Promise[str | None] = Promise()  # its value is a warning for the caller to log
         self._delivered = False  # the caller has taken the result, so its work may be running
+        self._outer: Holder | None = None  # the holder that `inside` names
+        self._has_inner = False  # a request has named this holder with `inside`
+        self._inner_work: set[str] = set()  # those of them that got a permit, which has not ended at the cost 0
         self._detached = False  # the release leaves the grant to another process
         self._release_started = False
         self._release_ended: Promise[None] = Promise()
@@ -101,6 +104,8 @@ class Holder:
         if self._engine.pid != os.getpid():  # the permit belongs to the parent process
             return False
         lost = self.detect_loss()  # for the last time, because the lease does not count after the release
+        if not self.released:
+            self._refund_if_unused()
         self.released = True
         self._engine.loop.call(self._release)
         return self.granted and not lost
@@ -166,6 +171,8 @@ class Holder:
             if not loss.failed_open:
                 self._acquired.set(loss.to_exception())
 
+        self._outer = outer
+        outer._has_inner = True
         outer.raise_if_work_must_stop()
         outer.loss.subscribe(end_wait)
         try:
@@ -174,6 +181,14 @@ class Holder:
             outer.loss.unsubscribe(end_wait)
         outer.raise_if_work_must_stop()  # the loss may have come just after the grant
 
+    def _refund_if_unused(self) -> None:
+        """Settle at 0 if the work needed inner permits, and never got them. It runs in the caller's thread."""
+        never_started = self._has_inner and not self._inner_work
+        if never_started and self.real_cost is None:
+            self.real_cost = 0
+        if self.real_cost == 0 and self._outer is not None:
+            self._outer._inner_work.discard(self.id)
+
     def _deliver(self) -> None:
         """Take the result of the acquire. It runs in the caller's thread."""
         warning = self._acquired.result()
@@ -181,6 +196,8 @@ class Holder:
         # `_close` reports the loss and then reads this flag. So either it leaves the grant alone, or we see the loss.
         self._delivered = True
         self.raise_if_work_must_stop()
+        if self._outer is not None:
+            self._outer._inner_work.add(self.id)
         if warning is not None:
             logger.warning("running without permits: %s", warning)
 

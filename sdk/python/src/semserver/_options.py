@@ -23,7 +23,7 @@ class AcquireOptions(TypedDict, total=False):
     priority: float | None  # queues the request as if it had arrived this much earlier
     max_waiters: int | None  # raises QueueFullError if this many are already waiting
     label: str | None  # appears in listings
-    inside: Permit | None  # the permit of an enclosing block, whose loss ends the wait with PermitLostError
+    inside: Permit | None  # the permit of an enclosing block, whose loss ends the wait; a refusal refunds its cost
     fail_open: bool | None  # runs without a permit instead of raising UnavailableError
     fail_open_limit: int | None  # how many may run without a permit at once, per client and semaphore
     fail_open_delay: float | None  # a start without a permit first sleeps for a random time up to this

@@ -53,7 +53,11 @@ func (d *driver) handle(verb, id string, args arguments) {
 	case "start":
 		t := newTask(id)
 		d.tasks[id] = t
-		go t.run(c, args)
+		options := args.options()
+		if args.has("inside") {
+			options = append(options, client.Inside(d.tasks[args["inside"]].permit.Load()))
+		}
+		go t.run(c, args, options)
 	case "settle":
 		d.tasks[id].permit.Load().Settle(args.int("cost"))
 	case "detach":
@@ -101,7 +105,7 @@ func newTask(id string) *task {
 	return t
 }
 
-func (t *task) run(c *client.Client, args arguments) {
+func (t *task) run(c *client.Client, args arguments, options []client.Option) {
 	body := func(ctx context.Context, p *client.Permit) error {
 		t.permit.Store(p)
 		t.reportEntry(p)
@@ -115,7 +119,7 @@ func (t *task) run(c *client.Client, args arguments) {
 		reportEnd(t.id, "", t.resume(c, args["handle"], body))
 		return
 	}
-	reportEnd(t.id, "", c.Do(t.ctx, args["name"], body, args.options()...))
+	reportEnd(t.id, "", c.Do(t.ctx, args["name"], body, options...))
 }
 
 func (t *task) resume(c *client.Client, handle string, body func(context.Context, *client.Permit) error) error {

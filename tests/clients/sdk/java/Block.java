@@ -10,11 +10,13 @@ import java.util.stream.Collectors;
 final class Block {
     private final Command command;
     private final Semserver client;
+    private final Block outer; // may be null
     private final CompletableFuture<Void> finished = new CompletableFuture<>();
     private Runnable cancel = () -> {};
     private volatile Permit held;
 
-    Block(Command command, Semserver client) {
+    Block(Command command, Semserver client, Block outer) {
+        this.outer = outer;
         this.command = command;
         this.client = client;
     }
@@ -77,6 +79,9 @@ final class Block {
     }
 
     private Permit acquire() throws InterruptedException {
+        if (outer != null) {
+            return semaphore().acquireInside(outer.held, command.duration("wait"));
+        }
         return command.has("wait") ? semaphore().acquire(command.duration("wait")) : semaphore().acquire();
     }
 

@@ -21,7 +21,7 @@ public final class Driver {
         switch (command.verb()) {
             case "client" -> command.run(() -> createClient(command));
             case "start" -> {
-                var block = new Block(command, client);
+                var block = new Block(command, client, blocks.get(command.text("inside")));
                 blocks.put(command.id(), block);
                 block.start();
             }

@@ -148,6 +148,8 @@ class Task:
         self.client = clients[options.pop("client")]
         self.works = options.pop("work", False)
         self.handle = options.pop("handle", None)
+        if "inside" in options:
+            options["inside"] = tasks[options["inside"]].permit
         self.options = options
         self.canceled = False
 

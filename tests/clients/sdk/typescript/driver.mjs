@@ -122,6 +122,7 @@ const commands = {
       priorityMs: number(args.priority),
       maxWaiters: number(args.maxwaiters),
       label: args.label,
+      inside: tasks.get(args.inside)?.permit,
       failOpen: flag(args.failopen),
       failOpenLimit: number(args.failopenlimit),
       failOpenDelayMs: number(args.failopendelay),

@@ -119,6 +119,14 @@ public final class DistributedSemaphore {
         return session.acquire(request, Millis.requireAtLeast(0, wait, "wait"));
     }
 
+    /**
+     * Like {@link #acquire(Duration)}, for work that also needs the permit of an enclosing block. The loss of that permit
+     * ends the wait with {@link PermitLostException}. If no work starts inside it, it costs nothing, unless it is settled.
+     */
+    public Permit acquireInside(Permit outer, Duration wait) throws InterruptedException {
+        return session.acquireInside(outer.lease(), request, Millis.requireAtLeast(0, wait, "wait"));
+    }
+
     /** Like {@link #acquireAsync(Duration)}, but waits without a limit. */
     public CompletableFuture<Permit> acquireAsync() {
         return acquireAsync(Duration.ofMillis(Millis.FOREVER));

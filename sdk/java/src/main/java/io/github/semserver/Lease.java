@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * The inside of a {@link Permit}: it renews the grant, detects its loss, and releases it. It has no reference to the
@@ -53,6 +54,15 @@ final class Lease {
 
     /** The cost that the release sends, or null if the estimate stands. */
     private volatile Long realCost;
+
+    /** The lease of the enclosing block, or null. */
+    private volatile Lease outer;
+
+    /** Whether a request was made inside this lease. */
+    private volatile boolean hasInner;
+
+    /** How many of those got a permit that has not ended at the cost 0. */
+    private final AtomicLong innerWork = new AtomicLong();
 
     // Only the event loop uses the following fields.
 
@@ -184,6 +194,17 @@ final class Lease {
         realCost = 0L;
     }
 
+    /** Records that the work needs another permit, and so has not started yet. */
+    void expectInner() {
+        hasInner = true;
+    }
+
+    /** Records that this lease lets the work of an enclosing one start. */
+    void nestIn(Lease enclosing) {
+        outer = enclosing;
+        enclosing.innerWork.incrementAndGet();
+    }
+
     /** Starts the release. The returned future completes on the event loop, and never fails. */
     CompletableFuture<Void> requestRelease() {
         markReleased();
@@ -233,6 +254,14 @@ final class Lease {
         // Another thread may have seen the deadline pass. Whether the work fails open must be settled before it ends.
         if (expired) {
             expire();
+        }
+
+        boolean neverStarted = hasInner && innerWork.get() == 0;
+        if (neverStarted && realCost == null) {
+            markUnused();
+        }
+        if (outer != null && realCost != null && realCost == 0) {
+            outer.innerWork.decrementAndGet();
         }
 
         stopRenewing();

@@ -79,8 +79,30 @@ final class Session implements Failover.Listener {
         if (Thread.interrupted()) {
             throw new InterruptedException();
         }
+        return awaitPermit(start(request, timeout));
+    }
+
+    Permit acquireInside(Lease outer, Request request, long timeout) throws InterruptedException {
+        outer.expectInner();
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
 
         Acquisition acquisition = start(request, timeout);
+        outer.loss().thenRun(() -> {
+            loop.execute(() -> {
+                if (!outer.isFailingOpen() && !acquisition.result().isDone()) {
+                    acquisition.fail(outer.lossException());
+                }
+            });
+        });
+
+        Permit inner = awaitPermit(acquisition);
+        inner.lease().nestIn(outer);
+        return inner;
+    }
+
+    private Permit awaitPermit(Acquisition acquisition) throws InterruptedException {
         try {
             return new Permit(this, await(acquisition.result()));
         } catch (InterruptedException e) {
