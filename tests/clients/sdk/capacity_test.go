@@ -28,3 +28,26 @@ func TestOverruledCapacityWarnsOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestCapacityChangesInTheCodeAndBack(t *testing.T) {
+	run(t, bothBackends, func(f *fixture) {
+		c := f.client()
+		wantLimit := func(name, capacity string, limit int) {
+			f.Helper()
+			var holders []*task
+			for range limit {
+				holders = append(holders, c.hold(name, capacity, "wait=0"))
+			}
+			c.start(name, capacity, "wait=0").wantRejected().want("NoPermit")
+			f.finishAll(holders)
+		}
+
+		wantLimit("old", "capacity=2", 2)
+
+		wantLimit("old", "capacity=5", 5)
+		wantLimit("new", "capacity=5", 5)
+
+		wantLimit("old", "capacity=2", 2)
+		wantLimit("new", "capacity=2", 2)
+	})
+}
