@@ -68,6 +68,9 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	if err != nil {
 		return nil, err
 	}
+	r.caller = callerPC()
+	c.warnIfSelfWait(ctx, r)
+
 	if r.outer != nil {
 		r.outer.hasInner.Store(true)
 		if r.outer.ctx.Err() != nil {
@@ -114,7 +117,7 @@ func (c *Client) warnIfOverruled(r *request, g grant) {
 	if r.capacity == nil || g.operator <= 0 || g.operator == *r.capacity {
 		return
 	}
-	if _, warned := c.overruled.LoadOrStore([2]int64{*r.capacity, g.operator}, true); !warned {
+	if _, warned := c.warned.LoadOrStore([2]int64{*r.capacity, g.operator}, true); !warned {
 		c.logger.Warn("semserver: an operator has set the capacity, so the one in the code is ignored",
 			"semaphore", r.name, "capacity", g.operator, "ignored", *r.capacity)
 	}

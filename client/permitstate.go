@@ -25,6 +25,7 @@ type permitState struct {
 	grant   grant
 	outage  error // set for a FailOpen placeholder
 
+	parent     context.Context // leads to the enclosing permits
 	ctx        context.Context // the work runs under this context
 	cancel     context.CancelCauseFunc
 	lostSignal chan struct{} // closed when lost is set
@@ -63,7 +64,8 @@ func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage 
 		renewerDone: make(chan struct{}),
 		unguarded:   outage != nil,
 	}
-	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	s.parent = ctx
+	s.ctx, s.cancel = context.WithCancelCause(context.WithValue(ctx, enclosingKey{}, s))
 	s.renewer = newRenewer(g.lease, c.alarms, s.renew)
 
 	if r.outer != nil {

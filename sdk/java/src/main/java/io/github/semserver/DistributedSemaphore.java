@@ -24,7 +24,12 @@ public final class DistributedSemaphore {
 
         this.session = session;
         this.options = options;
-        this.request = new Request(name, (Integer) options.get("CAPACITY"), arguments(options), failOpen);
+        this.request = new Request(
+                name,
+                (Integer) options.get("CAPACITY"),
+                (Integer) options.getOrDefault("PERMITS", 1),
+                arguments(options),
+                failOpen);
     }
 
     /** Creates the semaphore with this capacity if it does not exist. */

@@ -1,0 +1,45 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { Context } from "./context.js";
+import { warn } from "./errors.js";
+import type { AcquireOptions } from "./options.js";
+import type { Permit } from "./permit.js";
+
+/** A call of `withPermit` that has its permit. */
+export interface Block {
+  context: Context;
+  permit: Permit;
+  permits: number;
+  /** The most permits that can be in use while this one is held, as far as we know. */
+  limit: number;
+  /** Its stack says where the block is. */
+  place: Error;
+}
+
+/** The blocks that enclose the current code. Some may have ended since. */
+const enclosing = new AsyncLocalStorage<readonly Block[]>();
+
+function heldBlocks(): Block[] {
+  return (enclosing.getStore() ?? []).filter(({ permit }) => permit.granted && permit.remainingMs > 0);
+}
+
+/** Runs the work of a block. */
+export function runInBlock<T>(block: Block, work: () => T): T {
+  return enclosing.run([...heldBlocks(), block], work);
+}
+
+/** Warns, once for each place, if the enclosing blocks leave no room for a request that may wait. */
+export function warnIfSelfWait(context: Context, name: string, options: AcquireOptions): void {
+  if (options.waitMs === 0) return;
+
+  let needed = options.permits ?? 1;
+  for (const block of heldBlocks()) {
+    if (block.context !== context || block.permit.name !== name) continue;
+    needed += block.permits;
+    if (needed <= block.limit) continue;
+
+    const places = `${new Error("it waits here").stack}\n${block.place.stack}`;
+    if (!context.warned.has(places)) warn(`a task waits for permits of "${name}" that it holds itself\n${places}`);
+    context.warned.add(places);
+    return;
+  }
+}
