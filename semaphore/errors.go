@@ -2,7 +2,6 @@ package semaphore
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 )
 
@@ -78,17 +77,6 @@ var (
 
 // OutOfRange returns the error for an argument that is negative or too large.
 func OutOfRange(name string) *Error { return Errorf(CodeInvalid, "%s is out of range", name) }
-
-// plainWord matches a key that is safe to paste into a shell.
-var plainWord = regexp.MustCompile(`^\w[\w.:/@-]*$`)
-
-// shellWord returns key, or a placeholder if key would need quoting.
-func shellWord(key string) string {
-	if plainWord.MatchString(key) {
-		return key
-	}
-	return "KEY"
-}
 
 // TooManyWaiters returns the error for an Acquire whose group already has limit waiters. limit is the lower of the
 // request's MAXWAITERS and the semaphore's.
