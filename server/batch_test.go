@@ -45,3 +45,19 @@ func TestListingEndsBatch(t *testing.T) {
 		}
 	}
 }
+
+// An acquire allocates its holder ID and its request, and the backend its grant and its slots. Everything else is
+// reused, or shared by the batch.
+func TestAllocationsOfPipelinedAcquire(t *testing.T) {
+	const batches = 200
+	s := New(&instantBackend{}, testConfig())
+	for _, depth := range []int{16, semaphore.MaxBatch} {
+		pipeline := strings.Repeat(request("SEM.ACQUIRE benchmark HOLDER 0123456789abcdef LEASE 60000"), depth)
+
+		total := testing.AllocsPerRun(1, func() { s.ServeConn(&replayConn{bytes: pipeline, times: batches}) })
+
+		if each := total / float64(batches*depth); each > 4.25 {
+			t.Errorf("in a pipeline of %d, an acquire allocates %.2f times, want 4", depth, each)
+		}
+	}
+}
