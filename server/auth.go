@@ -97,21 +97,21 @@ func (c *conn) acceptedBy(users *userSet) bool {
 
 // violatesProtectedMode reports whether the client is remote and would need neither a password nor a certificate.
 func (c *conn) violatesProtectedMode(users *userSet) bool {
-	return c.server.cfg.Protected && c.remoteIP != "" && !c.hasClientCert && users.Default.AllowsAnonymous()
+	return c.server.cfg.Protected && !c.socket.IsLocal() && !c.socket.HasClientCert() && users.Default.AllowsAnonymous()
 }
 
 // delayFailedLogin sleeps, or closes the connection if its client has gone. A pipeline of guesses could otherwise keep
 // that connection alive for a minute.
 func (c *conn) delayFailedLogin() {
 	// A session always sleeps. It does not own the connection, and net/http answers a whole pipeline after a half-close.
-	if !c.isSession && (c.aborted.Load() || c.socket.peerClosed()) {
+	if !c.isSession && c.socket.PeerClosed() {
 		c.closing = true
 		return
 	}
 
 	select {
 	case <-time.After(failedLoginDelay):
-	case <-c.server.shutdown:
+	case <-c.server.running.Done():
 	}
 }
 

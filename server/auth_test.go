@@ -9,6 +9,7 @@ import (
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/loglimit"
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -84,7 +85,7 @@ func TestOnlyWrongPasswordsAreDelayed(t *testing.T) {
 		began := time.Now()
 		c := r.pipe(t).raw(strings.Repeat(request("AUTH guess"), 9) + request("AUTH sesame"))
 		c.want(strings.Repeat(wrongPass, 9) + "+OK\r\n")
-		r.Login(&replayConn{}, &Credentials{User: "default", Password: "guess"})
+		r.Login(socket.New(&replayConn{}, nil), &Credentials{User: "default", Password: "guess"})
 
 		if got, want := time.Since(began), 10*failedLoginDelay; got != want {
 			t.Errorf("10 wrong passwords and a right one took %v, want %v", got, want)
@@ -94,11 +95,11 @@ func TestOnlyWrongPasswordsAreDelayed(t *testing.T) {
 
 func TestAHalfCloseDoesNotSpeedUpTheGuessesOfASession(t *testing.T) {
 	r := start(t, withPassword)
-	socket := r.dial(t).Conn.(*net.TCPConn)
-	socket.CloseRead() // looks like a half-close by the other end
+	raw := r.dial(t).Conn.(*net.TCPConn)
+	raw.CloseRead() // looks like a half-close by the other end
 
 	began := time.Now()
-	r.Login(socket, &Credentials{User: "default", Password: "guess"})
+	r.Login(socket.New(raw, nil), &Credentials{User: "default", Password: "guess"})
 	if took := time.Since(began); took < failedLoginDelay {
 		t.Errorf("a wrong password took %v, want at least %v", took, failedLoginDelay)
 	}

@@ -67,7 +67,7 @@ func handleBackup(c *conn, _ []string) (any, error) {
 	defer c.server.backupsInProgress.Release(1)
 
 	// Config.WriteTimeout does not stop a client that reads slowly but steadily.
-	limit := time.AfterFunc(c.server.backupTime, c.abort)
+	limit := time.AfterFunc(c.server.backupTime, c.socket.Abort)
 	defer limit.Stop()
 
 	c.flush()

@@ -180,7 +180,7 @@ func handleClientKill(c *conn, args []string) (any, error) {
 
 	conns = slices.DeleteFunc(conns, func(other *conn) bool { return other == c })
 	for _, other := range conns {
-		other.abort()
+		other.socket.Abort()
 	}
 
 	if !byAddress {

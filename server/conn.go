@@ -2,9 +2,7 @@ package server
 
 import (
 	"container/list"
-	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"os"
 	"runtime"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -20,8 +19,6 @@ const (
 	// releaseBuffersAfter is how long an idle connection keeps its read buffer. Without a buffer, the next command
 	// costs an extra system call (see reader.fill), so a busy connection should keep its buffer.
 	releaseBuffersAfter = time.Second
-	// closeTimeout is how long a closing connection tries to deliver its last reply.
-	closeTimeout = 200 * time.Millisecond
 )
 
 // errWoken is the result of a read that waker.wake has interrupted.
@@ -30,21 +27,16 @@ var errWoken = errors.New("woken")
 // conn is a client connection. One goroutine serves it.
 type conn struct {
 	// These fields never change.
-	server        *Server
-	id            uint64
-	raw           net.Conn // as accepted, without TLS
-	remoteAddr    string
-	localAddr     string
-	remoteIP      string // empty for loopback and Unix sockets
-	hasClientCert bool   // the TLS handshake requires a verified certificate
-	isSession     bool   // the connection belongs to a Session
-	created       time.Time
-	account       *budget.Account // in Config.Buffers
+	server     *Server
+	id         uint64
+	socket     *socket.Conn
+	remoteAddr string
+	localAddr  string
+	isSession  bool // the connection belongs to a Session
+	created    time.Time
+	account    *budget.Account // in Config.Buffers
 
 	// These fields belong to the connection's goroutine.
-	stream     net.Conn  // raw, or TLS on top of it
-	socket     *socket   // makes nonblocking system calls on raw
-	peek       *peekConn // the layer between TLS and raw; nil without TLS
 	in         reader
 	out        writer
 	readErr    error // set once there is no more input to read; the commands in the buffer are still executed
@@ -85,7 +77,6 @@ type conn struct {
 	waits       waitSet
 	info        atomic.Pointer[clientInfo]
 	blocked     atomic.Pointer[blockedCall] // nil unless a blocking SEM.ACQUIRE is running
-	aborted     atomic.Bool                 // abort has closed the socket
 	lastCommand atomic.Pointer[command]
 	lastRead    atomic.Int64 // when input last arrived, in Unix milliseconds
 }
@@ -101,31 +92,22 @@ type clientInfo struct {
 	login         login
 }
 
-func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
+func (s *Server) newConn(sock *socket.Conn) *conn {
 	c := &conn{
 		server:     s,
-		raw:        raw,
-		remoteAddr: formatAddr(raw.RemoteAddr()),
-		localAddr:  formatAddr(raw.LocalAddr()),
+		socket:     sock,
+		remoteAddr: formatAddr(sock.RemoteAddr()),
+		localAddr:  formatAddr(sock.LocalAddr()),
 		created:    time.Now(),
-		stream:     raw,
-		socket:     newSocket(raw),
 		in:         reader{pool: &s.pool},
 		out:        writer{pool: &s.pool},
 		parser:     parser{server: s},
 		users:      s.users.current.Load(),
-		waker:      waker{socket: raw, woken: make(chan struct{}, 1)},
+		waker:      waker{socket: sock, woken: make(chan struct{}, 1)},
 	}
-	c.account = s.buffers.NewAccount(c.remoteAddr, c.abort)
+	c.account = s.buffers.NewAccount(c.remoteAddr, c.socket.Abort)
 	c.waits.onEnd = c.waker.wake
 	c.waits.onOverdue = c.closeOverdue
-
-	if tcp, ok := raw.RemoteAddr().(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
-		c.remoteIP = tcp.IP.String()
-	}
-	if tlsConfig != nil {
-		c.wrapInTLS(tlsConfig)
-	}
 
 	c.lastRead.Store(c.created.UnixMilli())
 	c.reset()
@@ -140,7 +122,7 @@ func (c *conn) serve() {
 	defer c.discardWaits() // runs after close, because it waits for the backend and the client should not
 	defer c.close()
 
-	if c.usesTLS() && !c.handshake() {
+	if c.socket.UsesTLS() && !c.handshake() {
 		return
 	}
 
@@ -197,7 +179,7 @@ func (c *conn) read() error {
 	// The client is between commands. If it stays silent for releaseBuffersAfter, it will probably be idle for a
 	// long time, so release the buffers before waiting any longer.
 	if c.in.buf != nil && c.in.empty() {
-		releaseAt := coarseDeadline(c.timeouts.read, now, releaseBuffersAfter)
+		releaseAt := socket.CoarseDeadline(c.timeouts.read, now, releaseBuffersAfter)
 		if deadline.IsZero() || releaseAt.Before(deadline) {
 			err := c.readUntil(releaseAt)
 			if !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -237,7 +219,7 @@ func (c *conn) readOrWake(deadline time.Time) error {
 	}
 
 	c.waker.beginRead()
-	n, err := c.in.fill(c.stream)
+	n, err := c.in.fill(c.socket)
 	woken := c.waker.endRead()
 
 	if woken {
@@ -273,40 +255,18 @@ func (c *conn) releaseBuffers() {
 
 // close closes the connection, and tries not to lose the last reply.
 func (c *conn) close() {
-	// At shutdown, drain only the clients that are still sending. Draining takes up to closeTimeout, and idle
-	// clients should not delay the shutdown.
+	// At shutdown, linger only for the clients that are still sending. Idle clients should not delay the shutdown.
 	if c.closing || (c.server.shuttingDown() && c.hasUnreadInput()) {
-		c.drain()
+		c.socket.Linger()
 	}
-	c.stream.Close()
+	c.socket.Close()
 }
 
 // hasUnreadInput reports whether the socket has data to read. It discards the first byte of that data, so call it
 // only on a connection that is closing.
 func (c *conn) hasUnreadInput() bool {
-	n, _ := c.socket.readNow(make([]byte, 1))
+	n, _ := c.socket.ReadNow(make([]byte, 1))
 	return n > 0
-}
-
-// drain closes the sending side of the connection, and discards input for up to closeTimeout. Closing a socket with
-// unread data would send a TCP reset, and the client could lose the last reply.
-func (c *conn) drain() {
-	stream, ok := c.stream.(interface{ CloseWrite() error })
-	if !ok {
-		return
-	}
-	if err := stream.CloseWrite(); err != nil {
-		return
-	}
-
-	c.setReadDeadline(time.Now().Add(closeTimeout))
-	_, _ = io.CopyN(io.Discard, c.raw, maxCommandBytes) // ends with the deadline or the client's close
-}
-
-// abort closes the socket without TLS's close_notify, which could block. Any goroutine may call it.
-func (c *conn) abort() {
-	c.aborted.Store(true)
-	unwrap(c.raw).Close()
 }
 
 // reset restores the state of a new connection.

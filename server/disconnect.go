@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 	"time"
 
@@ -18,10 +17,10 @@ func (c *conn) disconnected() bool {
 	switch {
 	case c.readErr != nil || c.writeErr != nil:
 		return true
-	case c.usesTLS():
+	case c.socket.UsesTLS() && !c.isSession:
 		return c.peekTLS()
 	}
-	return c.socket.peerClosed()
+	return c.socket.PeerClosed()
 }
 
 // whileConnected runs a slow operation, and cancels its context if the client disconnects. It returns when the
@@ -71,18 +70,13 @@ func (c *conn) sleepWithFullBuffer() (connected bool) {
 	c.chargeBuffers()
 	select {
 	case <-c.waker.woken:
-	case <-c.server.shutdown:
+	case <-c.server.running.Done():
 	case <-time.After(c.server.pollInterval):
-	}
-
-	if c.aborted.Load() {
-		c.readErr = io.EOF
-		return false
 	}
 
 	// Do not set readErr, because the socket may hold more commands. A client that has only half-closed expects their
 	// replies, and closing a socket with unread input would reset the connection.
-	if c.socket.peerClosed() {
+	if c.socket.PeerClosed() {
 		return false
 	}
 	return c.refreshUser()
@@ -91,11 +85,8 @@ func (c *conn) sleepWithFullBuffer() (connected bool) {
 // peekTLS buffers the available input without blocking, and reports whether the client has disconnected. Polling
 // the socket is not enough, because a TLS client half-closes with an encrypted close_notify message.
 func (c *conn) peekTLS() bool {
-	c.peek.nonblocking = true
-	defer func() { c.peek.nonblocking = false }()
-
 	for c.in.buffered() < maxReadAhead {
-		n, err := c.in.fill(c.stream)
+		n, err := c.in.fill(nonblockingReader{c.socket})
 		if n > 0 {
 			c.peeked = true
 		}
@@ -107,5 +98,5 @@ func (c *conn) peekTLS() bool {
 			return true
 		}
 	}
-	return c.socket.peerClosed()
+	return c.socket.PeerClosed()
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/tls"
 	"fmt"
 	"net"
 	"strings"
@@ -12,19 +13,20 @@ import (
 func waysToDisconnect() map[string]func(*client) {
 	return map[string]func(*client){
 		"close":           func(c *client) { c.Close() },
-		"reset":           func(c *client) { unwrap(c.Conn).(*net.TCPConn).SetLinger(0); unwrap(c.Conn).Close() },
+		"reset":           reset,
 		"half-close":      func(c *client) { c.Conn.(interface{ CloseWrite() error }).CloseWrite() },
 		"no close_notify": func(c *client) { unwrap(c.Conn).Close() },
 	}
 }
 
-func withAndWithoutTLS(t *testing.T, test func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer)) {
-	t.Run("plain", func(t *testing.T) { test(t, start) })
+func onEveryListener(t *testing.T, test func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer)) {
+	t.Run("TCP", func(t *testing.T) { test(t, start) })
 	t.Run("TLS", func(t *testing.T) { test(t, startTLS) })
+	t.Run("Unix", func(t *testing.T) { test(t, startUnix) })
 }
 
 func TestDisconnectedWaiterLeavesQueue(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
 		for name, leave := range waysToDisconnect() {
 			t.Run(name, func(t *testing.T) {
 				r, _ := holdPermit(t, start(t))
@@ -50,7 +52,7 @@ func TestDisconnectIsDetectedWithoutSocket(t *testing.T) {
 }
 
 func TestFlushAndWatcherPollConcurrently(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
 		r, a := holdPermit(t, start(t))
 		r.pollInterval = 20 * time.Microsecond
 		for i := range 50 {
@@ -70,7 +72,7 @@ func TestFlushAndWatcherPollConcurrently(t *testing.T) {
 }
 
 func TestDisconnectIsDetectedWithFullReadBuffer(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
 		r, _ := holdPermit(t, start(t))
 		b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
 		r.waitFor(t, "k", 1, 1)
@@ -81,14 +83,14 @@ func TestDisconnectIsDetectedWithFullReadBuffer(t *testing.T) {
 }
 
 func TestHalfCloseWithFullReadBufferLosesNoReply(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
 		r, _ := holdPermit(t, start(t))
 		b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
 		r.waitFor(t, "k", 1, 1)
 		pings := maxReadAhead/len(request("PING")) + 100
 
 		b.raw(strings.Repeat(request("PING"), pings))
-		unwrap(b.Conn).(*net.TCPConn).CloseWrite()
+		unwrap(b.Conn).(interface{ CloseWrite() error }).CloseWrite()
 
 		b.want("*-1\r\n")
 		if got := strings.Count(b.readToEOF(), "+PONG\r\n"); got != pings {
@@ -119,4 +121,20 @@ func TestConcurrentDisconnectsLoseNoPermit(t *testing.T) {
 	}
 	wg.Wait()
 	r.waitFor(t, "k", 0, 0)
+}
+
+// unwrap returns the connection under TLS.
+func unwrap(c net.Conn) net.Conn {
+	if secure, ok := c.(*tls.Conn); ok {
+		return secure.NetConn()
+	}
+	return c
+}
+
+// reset closes a connection with a TCP reset, if it has TCP.
+func reset(c *client) {
+	if tcp, ok := unwrap(c.Conn).(*net.TCPConn); ok {
+		tcp.SetLinger(0)
+	}
+	unwrap(c.Conn).Close()
 }

@@ -46,8 +46,7 @@ func (c *conn) flush() {
 	}
 
 	c.chargeBuffers()
-	c.extendWriteDeadline()
-	written, err := c.stream.Write(c.out.buf)
+	written, err := c.socket.Write(c.out.buf)
 	if err != nil {
 		c.hangUpWaits()
 	}
@@ -66,7 +65,7 @@ func (c *conn) failWrites(err error) {
 		return
 	}
 	c.writeErr = err
-	c.abort()
+	c.socket.Abort()
 
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.server.warnings.Warn("client is not reading its replies; connection closed", "client", c.remoteAddr, "id", c.id)

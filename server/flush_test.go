@@ -11,12 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
 func TestGrantThatRacesWithDisconnectIsRevoked(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
 		for name, leave := range waysToDisconnect() {
 			t.Run(name, func(t *testing.T) {
 				r, a := holdPermit(t, start(t))
@@ -34,7 +35,7 @@ func TestGrantThatRacesWithDisconnectIsRevoked(t *testing.T) {
 }
 
 func TestImmediateGrantIsRevokedAfterDisconnect(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
 		for name, leave := range waysToDisconnect() {
 			t.Run(name, func(t *testing.T) {
 				r := start(t)
@@ -58,7 +59,7 @@ func TestImmediateGrantIsRevokedAfterDisconnect(t *testing.T) {
 }
 
 func TestHalfClosedClientGetsNullForNewGrants(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
 		r := start(t)
 		a := r.dial(t)
 		a.send("SEM.CREATE k 5").want("+OK\r\n")
@@ -93,7 +94,7 @@ func TestHalfClosedClientGetsItsReissue(t *testing.T) {
 
 func TestSessionDoesNotRevokeAReissue(t *testing.T) {
 	r, _ := startHeld(t)
-	session, err := r.Login(&replayConn{}, nil)
+	session, err := r.Login(socket.New(&replayConn{}, nil), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

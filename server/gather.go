@@ -2,10 +2,10 @@ package server
 
 import (
 	"errors"
-	"io"
 	"os"
 	"time"
 
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -141,14 +141,7 @@ func (c *conn) readAvailable() bool {
 		return false
 	}
 
-	var source io.Reader = nonblockingReader{c.socket}
-	if c.usesTLS() {
-		source = c.stream
-		c.peek.nonblocking = true
-		defer func() { c.peek.nonblocking = false }()
-	}
-
-	n, err := c.in.fill(source)
+	n, err := c.in.fill(nonblockingReader{c.socket})
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.readErr = err
 	}
@@ -161,6 +154,6 @@ func (c *conn) readAvailable() bool {
 }
 
 // nonblockingReader returns os.ErrDeadlineExceeded where a read would block.
-type nonblockingReader struct{ socket *socket }
+type nonblockingReader struct{ socket *socket.Conn }
 
-func (r nonblockingReader) Read(b []byte) (int, error) { return r.socket.readNow(b) }
+func (r nonblockingReader) Read(b []byte) (int, error) { return r.socket.ReadNow(b) }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,6 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -29,6 +31,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type testServer struct {
 	*Server
 	fake      *fakeBackend
+	network   string // of addr; empty for TCP
 	addr      string
 	clientTLS *tls.Config // if set, dial uses TLS
 }
@@ -63,6 +66,21 @@ func start(t testing.TB, change ...func(*Config)) *testServer {
 			t.Errorf("Serve returned %v, want nil", err)
 		}
 	})
+	return r
+}
+
+// startUnix is like start, but dial uses a Unix socket.
+func startUnix(t testing.TB, change ...func(*Config)) *testServer {
+	t.Helper()
+	r := start(t, change...)
+	r.network = "unix"
+	t.Chdir(t.TempDir()) // its path can be too long for a socket
+	r.addr = "socket"
+	l, err := net.Listen(r.network, r.addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go r.Serve(l)
 	return r
 }
 
@@ -110,7 +128,7 @@ type client struct {
 
 func (r *testServer) dial(t testing.TB) *client {
 	t.Helper()
-	c, err := net.Dial("tcp", r.addr)
+	c, err := net.Dial(cmp.Or(r.network, "tcp"), r.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -279,5 +297,5 @@ func (c *client) readToEOF() string {
 
 // newTestConn returns a connection that is not being served, for testing a single step.
 func newTestConn(change ...func(*Config)) *conn {
-	return New(newFake(), testConfig(change...)).newConn(&replayConn{}, nil)
+	return New(newFake(), testConfig(change...)).newConn(socket.New(&replayConn{}, nil))
 }

@@ -64,7 +64,7 @@ func TestUnauthenticatedClientHoldsAtMostTwoBuffers(t *testing.T) {
 					t.Errorf("%d are connected, want %d", got, conns)
 				}
 				for _, c := range r.allConns() {
-					c.abort()
+					c.socket.Abort()
 				}
 			}, withPassword)
 		})

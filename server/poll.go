@@ -105,5 +105,5 @@ func leaseAfter(lease, elapsed time.Duration) time.Duration {
 func (c *conn) closeOverdue() {
 	c.server.warnings.Warn("client is not fetching the results of its waits with SEM.POLL; connection closed",
 		"client", c.remoteAddr, "id", c.id, "timeout", fetchTimeout)
-	c.abort()
+	c.socket.Abort()
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -89,7 +90,7 @@ func TestPollEndsWithResultTimeoutOrInput(t *testing.T) {
 }
 
 func TestResultInterruptsPollOnSocket(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
 		r, a := holdPermit(t, start(t))
 		c := r.dial(t)
 		previous := "a"
@@ -206,7 +207,7 @@ func TestDiscardedWaitsHangUpBeforeGrantsAreRevoked(t *testing.T) {
 
 func TestWaitsHangUpBeforeAGrantInTheBufferIsRevoked(t *testing.T) {
 	heldInBubble(t, func(t *testing.T, r *testServer, a *client) {
-		c := r.newConn(&replayConn{}, nil)
+		c := r.newConn(socket.New(&replayConn{}, nil))
 		for _, holder := range []string{"b", "c"} {
 			c.dispatch(toArgs([]string{"SEM.ACQUIRE", "k", "HOLDER", holder, "WAIT", "60000", "ASYNC", holder}))
 		}

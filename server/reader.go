@@ -9,6 +9,9 @@ import (
 // maxHeaderBytes limits a line such as "$5\r\n".
 const maxHeaderBytes = 32
 
+// tlsHandshakeByte is the first byte that a TLS client sends. No command starts with it.
+const tlsHandshakeByte = 0x16
+
 // noLength is reader.bulkLen while the header of the next argument has not been read.
 const noLength = -1
 

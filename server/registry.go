@@ -18,7 +18,7 @@ func (s *Server) register(c *conn) error {
 	c.id = s.lastConnID.Add(1)
 
 	// For a TLS connection, handshake makes this check.
-	if !c.usesTLS() && c.violatesProtectedMode(c.users) {
+	if !c.socket.UsesTLS() && c.violatesProtectedMode(c.users) {
 		return errProtected
 	}
 
@@ -29,7 +29,7 @@ func (s *Server) register(c *conn) error {
 	}
 
 	perIP := s.cfg.MaxClientsPerAddress
-	if perIP > 0 && c.remoteIP != "" && s.connsPerIP[c.remoteIP] >= perIP {
+	if perIP > 0 && !c.socket.IsLocal() && s.connsPerIP[c.socket.IP()] >= perIP {
 		return errMaxClients
 	}
 	if len(s.conns) >= s.cfg.MaxClients {
@@ -41,7 +41,7 @@ func (s *Server) register(c *conn) error {
 
 	s.wg.Add(1)
 	s.conns[c.id] = c
-	s.connsPerIP[c.remoteIP]++
+	s.connsPerIP[c.socket.IP()]++
 	c.pending = s.pending.PushBack(c)
 	s.metrics.connections.Inc()
 	return nil
@@ -54,9 +54,9 @@ func (s *Server) unregister(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c.id)
-	s.connsPerIP[c.remoteIP]--
-	if s.connsPerIP[c.remoteIP] == 0 {
-		delete(s.connsPerIP, c.remoteIP)
+	s.connsPerIP[c.socket.IP()]--
+	if s.connsPerIP[c.socket.IP()] == 0 {
+		delete(s.connsPerIP, c.socket.IP())
 	}
 	s.metrics.connections.Dec()
 	s.wg.Done()
@@ -87,7 +87,7 @@ func (s *Server) evictOldestLocked() bool {
 
 	// Its goroutine notices the closed socket and unregisters it.
 	s.pending.Remove(front)
-	oldest.abort()
+	oldest.socket.Abort()
 	s.metrics.rejected.Inc()
 	return true
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -93,10 +94,11 @@ func TestPendingConnectionsAreEvicted(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *testServer) {
 		join := func(encrypted bool) (*client, bool) {
 			clientEnd, serverEnd := net.Pipe()
-			c := r.newConn(serverEnd, nil)
+			var port *socket.TLS
 			if encrypted {
-				c.wrapInTLS(serverConfig)
+				port = tlsPort(serverConfig)
 			}
+			c := r.newConn(socket.New(serverEnd, port))
 			if r.register(c) != nil {
 				return nil, false
 			}

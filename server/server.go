@@ -18,7 +18,7 @@ import (
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/loglimit"
-	"github.com/semserver/semserver/internal/tlslimit"
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -49,11 +49,11 @@ type Server struct {
 	usages            sync.Map           // from a user's name to its *usage
 	warnings          *loglimit.Limiter
 	tlsRejections     chan struct{} // limits the goroutines of rejectTLS; each holds one element
-	handshakes        *tlslimit.Limiter
 
-	// Invariant: nothing is added to wg once shutdown is closed. mu is held both to add to wg and to close shutdown.
-	shutdown chan struct{}  // closed by Shutdown
-	wg       sync.WaitGroup // counts listeners, connections, rejections and calls of Session.Do
+	// Invariant: nothing is added to wg once running has ended. mu is held both to add to wg and to call stop.
+	running context.Context // ends when Shutdown begins
+	stop    context.CancelFunc
+	wg      sync.WaitGroup // counts listeners, connections, rejections and calls of Session.Do
 
 	mu         sync.Mutex // guards the fields below
 	listeners  map[net.Listener]struct{}
@@ -81,13 +81,12 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		rowsInProgress:    weighted.NewWeighted(maxRowsInProgress),
 		backupsInProgress: weighted.NewWeighted(maxBackups),
 		warnings:          loglimit.New(cfg.Logger, loglimit.Interval),
-		handshakes:        tlslimit.New(),
 		tlsRejections:     make(chan struct{}, maxTLSRejections),
-		shutdown:          make(chan struct{}),
 		listeners:         map[net.Listener]struct{}{},
 		conns:             map[uint64]*conn{},
 		connsPerIP:        map[string]int{},
 	}
+	s.running, s.stop = context.WithCancel(context.Background())
 	if s.metrics == nil {
 		s.metrics = NewMetrics(nil)
 	}
@@ -113,13 +112,16 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 
 // Serve accepts connections on l, and closes l when it returns. It returns nil after Shutdown, and an error if
 // l is closed before that.
-func (s *Server) Serve(l net.Listener) error {
-	return s.ServeTLS(l, func() *tls.Config { return nil })
-}
+func (s *Server) Serve(l net.Listener) error { return s.serve(l, nil) }
 
 // ServeTLS is like Serve, but uses TLS. It calls config for each connection, so certificates can be renewed
 // while the server runs. A required client certificate satisfies [Config.Protected].
 func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
+	return s.serve(l, socket.NewTLS(config))
+}
+
+// serve accepts the connections of one listener. port is nil without TLS.
+func (s *Server) serve(l net.Listener, port *socket.TLS) error {
 	defer l.Close()
 	if !s.addListener(l) {
 		return nil
@@ -135,7 +137,7 @@ func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
 			return err
 		}
 
-		c := s.admit(raw, config())
+		c := s.admit(socket.New(raw, port))
 		if c != nil {
 			go c.serve()
 		}
@@ -157,7 +159,7 @@ func (s *Server) acceptWithRetry(l net.Listener) (net.Conn, error) {
 		s.warnings.Warn("accept failed", "address", l.Addr().String(), "error", err, "retry_in", backoff)
 		select {
 		case <-time.After(backoff):
-		case <-s.shutdown:
+		case <-s.running.Done():
 		}
 		backoff = min(2*backoff, maxAcceptBackoff)
 	}
@@ -165,30 +167,30 @@ func (s *Server) acceptWithRetry(l net.Listener) (net.Conn, error) {
 
 // ServeConn serves a single connection and returns when it is closed.
 func (s *Server) ServeConn(raw net.Conn) {
-	c := s.admit(raw, nil)
+	c := s.admit(socket.New(raw, nil))
 	if c != nil {
 		c.serve()
 	}
 }
 
 // admit registers a connection. If the server cannot take it, admit sends the reason to the client, closes the
-// connection and returns nil. tlsConfig is nil for a plaintext connection.
-func (s *Server) admit(raw net.Conn, tlsConfig *tls.Config) *conn {
-	c := s.newConn(raw, tlsConfig)
+// connection and returns nil.
+func (s *Server) admit(sock *socket.Conn) *conn {
+	c := s.newConn(sock)
 	err := s.register(c)
 	if err == nil {
-		enableKeepAlive(raw)
+		sock.SetWriteTimeout(s.cfg.WriteTimeout)
 		return c
 	}
 
 	s.metrics.rejected.Inc()
-	if tlsConfig != nil {
+	if sock.UsesTLS() {
 		s.rejectTLS(c, err)
 		return nil
 	}
-	raw.SetWriteDeadline(time.Now().Add(closeTimeout))
-	_, _ = io.WriteString(raw, "-"+err.Error()+"\r\n") // best effort
-	c.abort()
+	sock.SetWriteDeadline(time.Now().Add(socket.LingerTime))
+	_, _ = io.WriteString(sock, "-"+err.Error()+"\r\n") // best effort
+	sock.Abort()
 	return nil
 }
 
@@ -197,9 +199,7 @@ func (s *Server) admit(raw net.Conn, tlsConfig *tls.Config) *conn {
 // connections and returns the cause. In both cases it waits for the server's goroutines.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
-	if !s.shuttingDown() {
-		close(s.shutdown)
-	}
+	s.stop()
 	listeners := maps.Clone(s.listeners)
 	s.mu.Unlock()
 
@@ -209,7 +209,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 
 	// Interrupt the reads. Each connection then notices the shutdown, and closes itself.
 	for _, c := range s.allConns() {
-		c.raw.SetReadDeadline(longAgo())
+		c.socket.SetReadDeadline(longAgo())
 	}
 
 	done := make(chan struct{})
@@ -224,17 +224,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 
 	for _, c := range s.allConns() {
-		c.abort()
+		c.socket.Abort()
 	}
 	<-done
 	return context.Cause(ctx)
 }
 
-func (s *Server) shuttingDown() bool {
-	select {
-	case <-s.shutdown:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Server) shuttingDown() bool { return s.running.Err() != nil }

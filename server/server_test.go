@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -61,31 +60,10 @@ func TestServeFailsOnClosedListener(t *testing.T) {
 }
 
 func TestServeOnUnixSocket(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
-	l, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := start(t, func(c *Config) { c.MaxClientsPerAddress = 1 })
-	go r.Serve(l)
-	dial := func() *client {
-		c, err := net.Dial("unix", path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return newClient(t, c)
-	}
-	a, b := dial(), dial()
-	a.send("SEM.CREATE k 1").want("+OK\r\n")
-	a.send("SEM.ACQUIRE k HOLDER a").want(grantOf("a", 1))
-	b.send("SEM.ACQUIRE k HOLDER b WAIT 60000")
+	r, a := holdPermit(t, startUnix(t, func(c *Config) { c.MaxClientsPerAddress = 1 }))
+	r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
 	r.waitFor(t, "k", 1, 1)
 	a.send("SEM.WAITERS k").want("*2\r\n$1\r\n0\r\n*1\r\n*8\r\n$1\r\nb\r\n:1\r\n:0\r\n:0\r\n$4\r\nunix\r\n$0\r\n\r\n:0\r\n:0\r\n")
-	b.Close()
-	r.waitFor(t, "k", 1, 0)
-	if _, err := os.Stat(path); err != nil {
-		t.Errorf("socket: %v", err)
-	}
 }
 
 func TestShutdownAnswersEveryWaiter(t *testing.T) {

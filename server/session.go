@@ -2,11 +2,10 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
-	"net"
 	"slices"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -29,12 +28,9 @@ type Credentials struct{ User, Password string }
 //
 // The session never reads from or writes to client. It checks that the client is still connected before it
 // returns a grant, and closes the connection if the login becomes invalid during a wait.
-func (s *Server) Login(client net.Conn, credentials *Credentials) (*Session, error) {
-	c := s.newConn(client, nil)
+func (s *Server) Login(client *socket.Conn, credentials *Credentials) (*Session, error) {
+	c := s.newConn(client)
 	c.isSession = true
-	if secure, ok := client.(*tls.Conn); ok {
-		c.hasClientCert = len(secure.ConnectionState().VerifiedChains) > 0
-	}
 
 	err := c.logIn(credentials)
 	if err == nil {
@@ -213,14 +209,14 @@ func (s *Session) sleep(ctx context.Context) (connected bool) {
 	c := s.c
 	select {
 	case <-c.waker.woken:
-	case <-c.server.shutdown:
+	case <-c.server.running.Done():
 	case <-c.users.replaced:
 	case <-ctx.Done():
 		return false
 	}
 
 	if !c.refreshUser() {
-		c.abort()
+		c.socket.Abort()
 		return false
 	}
 	return true
@@ -230,7 +226,6 @@ func (s *Session) sleep(ctx context.Context) (connected bool) {
 func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply) semaphore.Reply {
 	c := s.c
 	if waiting, queued := reply.Value.(*semaphore.Waiting); queued {
-		enableKeepAlive(c.raw) // so that a client whose machine has failed leaves the queue
 		w := c.startWait(call, waiting)
 		reply = c.awaitReply(w, nil, func() bool { return s.sleep(ctx) })
 	} else {

@@ -3,12 +3,14 @@ package server
 import (
 	"io"
 	"testing"
+
+	"github.com/semserver/semserver/internal/socket"
 )
 
 // The client may already have retried, and its stale request would supersede the retry.
 func TestSessionOfDisconnectedClientDoesNotWait(t *testing.T) {
 	backend := newFake()
-	session, err := New(backend, testConfig()).Login(&replayConn{}, nil)
+	session, err := New(backend, testConfig()).Login(socket.New(&replayConn{}, nil), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

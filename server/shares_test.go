@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -54,7 +55,7 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 		// A request that finds a free permit needs no place in the queue.
 		app.send("SEM.ACQUIRE free CAPACITY 1 HOLDER a WAIT 1000").want(grantOf("a", 1))
 
-		session, _ := r.Login(&replayConn{}, &Credentials{User: "app", Password: "sesame"})
+		session, _ := r.Login(socket.New(&replayConn{}, nil), &Credentials{User: "app", Password: "sesame"})
 		reply := session.Do(t.Context(), strings.Fields("SEM.ACQUIRE k WAIT 1"))[0]
 		if reply.Err == nil || reply.Err.Error() != full {
 			t.Errorf("a session got %v, want %s", reply, full)

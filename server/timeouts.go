@@ -5,7 +5,7 @@ import "time"
 // timeouts holds a connection's deadlines and the times from which they count. Setting a deadline costs as
 // much as parsing a command, so a connection only sets one when it changes.
 type timeouts struct {
-	read, write  time.Time // current deadlines of the socket
+	read         time.Time // current deadline of the socket
 	loggedOutAt  time.Time // when the client became unauthenticated
 	partialSince time.Time // when the current incomplete command began, or zero
 }
@@ -36,32 +36,8 @@ func (c *conn) nextReadDeadline(now time.Time) time.Time {
 func (c *conn) setReadDeadline(deadline time.Time) {
 	if deadline != c.timeouts.read {
 		c.timeouts.read = deadline
-		c.stream.SetReadDeadline(deadline)
+		c.socket.SetReadDeadline(deadline)
 	}
-}
-
-// extendWriteDeadline allows the next write to take Config.WriteTimeout.
-func (c *conn) extendWriteDeadline() {
-	timeout := c.server.cfg.WriteTimeout
-	if timeout == 0 {
-		return
-	}
-
-	deadline := coarseDeadline(c.timeouts.write, time.Now(), timeout)
-	if deadline != c.timeouts.write {
-		c.timeouts.write = deadline
-		c.stream.SetWriteDeadline(deadline)
-	}
-}
-
-// coarseDeadline returns a deadline of about now+timeout. If the current deadline still leaves more than 7/8 of
-// timeout, it returns that one, so that the caller need not set a new deadline.
-func coarseDeadline(current, now time.Time, timeout time.Duration) time.Time {
-	left := current.Sub(now)
-	if timeout-timeout/8 < left && left <= timeout {
-		return current
-	}
-	return now.Add(timeout)
 }
 
 // longAgo returns a deadline that interrupts a blocked read.

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/semserver/semserver/internal/socket"
 )
 
 func TestCoarseDeadline(t *testing.T) {
@@ -22,11 +24,11 @@ func TestCoarseDeadline(t *testing.T) {
 		-time.Second:                 fresh,
 		-(time.Duration(1000) * 1e9): fresh,
 	} {
-		if got := coarseDeadline(now.Add(left), now, timeout); !got.Equal(want) {
+		if got := socket.CoarseDeadline(now.Add(left), now, timeout); !got.Equal(want) {
 			t.Errorf("%v left: got %v, want %v", left, got, want)
 		}
 	}
-	if got := coarseDeadline(time.Time{}, now, timeout); !got.Equal(fresh) {
+	if got := socket.CoarseDeadline(time.Time{}, now, timeout); !got.Equal(fresh) {
 		t.Errorf("no deadline: got %v, want %v", got, fresh)
 	}
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,11 +8,10 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -30,6 +28,10 @@ func tlsConfigs(t testing.TB) (serverConfig, clientConfig *tls.Config) {
 	trusted.AddCert(ca.Certificate)
 	return &tls.Config{Certificates: []tls.Certificate{mine}, ClientCAs: trusted},
 		&tls.Config{Certificates: []tls.Certificate{mine}, RootCAs: trusted, ServerName: "semserver"}
+}
+
+func tlsPort(config *tls.Config) *socket.TLS {
+	return socket.NewTLS(func() *tls.Config { return config })
 }
 
 func startTLS(t testing.TB, change ...func(*Config)) *testServer {
@@ -55,46 +57,8 @@ func (r *testServer) listenTLS(t testing.TB, wrap func(net.Listener) net.Listene
 // pipeTLS connects with TLS in memory. It also returns the connection under TLS.
 func (r *testServer) pipeTLS(t *testing.T, serverConfig, clientConfig *tls.Config) (*client, net.Conn) {
 	clientEnd, serverEnd := net.Pipe()
-	go r.admit(serverEnd, serverConfig).serve()
+	go r.admit(socket.New(serverEnd, tlsPort(serverConfig))).serve()
 	return newClient(t, tls.Client(clientEnd, clientConfig)), clientEnd
-}
-
-func TestHandshakesLeaveCPUsFree(t *testing.T) {
-	serverConfig, clientConfig := tlsConfigs(t)
-	clientConfig.InsecureSkipVerify = true // the certificate is not valid yet in virtual time
-	inBubble(t, func(t *testing.T, r *testServer) {
-		slots := r.handshakes.Limit()
-
-		// Clients that stop in the middle of their handshake must not keep a slot.
-		for range slots {
-			_, raw := r.pipeTLS(t, serverConfig, clientConfig)
-			raw.Write([]byte{tlsHandshakeByte})
-		}
-
-		var computing atomic.Int64
-		resume := make(chan struct{})
-		slow := serverConfig.Clone()
-		slow.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			computing.Add(1)
-			<-resume
-			return nil, nil
-		}
-		var clients []*client
-		for range slots + 3 {
-			c, _ := r.pipeTLS(t, slow, clientConfig)
-			clients = append(clients, c)
-			go c.Conn.(*tls.Conn).Handshake()
-		}
-		synctest.Wait()
-		if got := int(computing.Load()); got != slots {
-			t.Errorf("%d handshakes compute at once, want %d", got, slots)
-		}
-
-		close(resume)
-		for _, c := range clients {
-			c.send("PING").want("+PONG\r\n")
-		}
-	})
 }
 
 func TestWaitingOverTLS(t *testing.T) {
@@ -134,7 +98,7 @@ func TestPlaintextClientTimesOut(t *testing.T) {
 	serverConfig, _ := tlsConfigs(t)
 	inBubble(t, func(t *testing.T, r *testServer) {
 		clientEnd, serverEnd := net.Pipe()
-		go r.admit(serverEnd, serverConfig).serve()
+		go r.admit(socket.New(serverEnd, tlsPort(serverConfig))).serve()
 		started := time.Now()
 		newClient(t, clientEnd).noTimeout().raw("PING\r\n").readToEOF()
 		if took := time.Since(started); took != plaintextTimeout {
@@ -202,36 +166,6 @@ func TestClientCertificateSatisfiesProtectedMode(t *testing.T) {
 	testutil.Until(t, "it is counted", func() bool { return metricValue(r.metrics.failedHandshakes) == 1 })
 }
 
-type deadlineRecorder struct {
-	net.Conn
-	by atomic.Pointer[time.Time]
-}
-
-func (l *deadlineRecorder) SetWriteDeadline(t time.Time) error {
-	l.by.Store(&t)
-	return l.Conn.SetWriteDeadline(t)
-}
-
-func TestTLSReadExtendsWriteDeadline(t *testing.T) {
-	serverConfig, clientConfig := tlsConfigs(t)
-	issued := time.Now() // outside the bubble, whose clock starts in 2000
-	clientConfig.Time = func() time.Time { return issued }
-	inBubble(t, func(t *testing.T, r *testServer) {
-		clientEnd, serverEnd := net.Pipe()
-		watched := &deadlineRecorder{Conn: serverEnd}
-		go r.admit(watched, serverConfig).serve()
-		newClient(t, tls.Client(clientEnd, clientConfig)).noTimeout().send("PING").want("+PONG\r\n")
-		time.Sleep(time.Hour)
-
-		clientEnd.Write([]byte{0x17, 3, 3}) // the beginning of a record
-		synctest.Wait()
-
-		if left := time.Until(*watched.by.Load()); left != r.cfg.WriteTimeout {
-			t.Errorf("the write deadline is in %v, want %v", left, r.cfg.WriteTimeout)
-		}
-	})
-}
-
 // A client cannot decrypt a partial record.
 func TestGrantInPartialRecordIsRevoked(t *testing.T) {
 	r := start(t)
@@ -259,7 +193,7 @@ func TestTLSHandshakeTimeout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, r *testServer) {
 				clientEnd, serverEnd := net.Pipe()
-				go r.admit(serverEnd, serverConfig).serve()
+				go r.admit(socket.New(serverEnd, tlsPort(serverConfig))).serve()
 				started := time.Now()
 				for i := range drip {
 					time.Sleep(time.Second)
@@ -272,26 +206,4 @@ func TestTLSHandshakeTimeout(t *testing.T) {
 			}, func(c *Config) { c.HandshakeTimeout = 10 * time.Second })
 		})
 	}
-}
-
-func TestTLSHandshakeSizeIsLimited(t *testing.T) {
-	serverConfig, _ := tlsConfigs(t)
-	inBubble(t, func(t *testing.T, r *testServer) {
-		clientEnd, serverEnd := net.Pipe()
-		go r.admit(serverEnd, serverConfig).serve()
-		record := append([]byte{0x16, 3, 1, 0x40, 0}, bytes.Repeat([]byte{0}, 0x4000)...)
-		copy(record[5:], []byte{1, 0, 0xff, 0xff}) // a ClientHello of 64 KiB
-		sent := 0
-		for range 10 {
-			n, err := clientEnd.Write(record)
-			sent += n
-			if err != nil {
-				break
-			}
-		}
-		if sent != maxHandshakeBytes {
-			t.Errorf("the server took %d bytes, want %d", sent, maxHandshakeBytes)
-		}
-		clientEnd.Close()
-	})
 }

@@ -122,7 +122,7 @@ func (u *Users) reload() error {
 // immediately if there is no file.
 func (s *Server) WatchUsers() {
 	if s.users.file != nil {
-		filewatch.Run(s.shutdown, s.pollUsers)
+		filewatch.Run(s.running.Done(), s.pollUsers)
 	}
 }
 
@@ -153,7 +153,7 @@ func (s *Server) usersReloaded(caller *conn) {
 	closed := 0
 	for _, c := range s.allConns() {
 		if c != caller && !c.acceptedBy(users) {
-			c.abort()
+			c.socket.Abort()
 			closed++
 		}
 		c.waker.wake()

@@ -158,7 +158,7 @@ func (c *conn) cancelForbiddenWaits() {
 // recheckPermission authorizes a call again after its wait, in case the users have been reloaded.
 func (c *conn) recheckPermission(call *call) error {
 	if !c.refreshUser() {
-		c.abort()
+		c.socket.Abort()
 		return errNoAuth
 	}
 	return c.authorizeWait(call)

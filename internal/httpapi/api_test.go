@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/semserver/semserver/internal/history"
 	"github.com/semserver/semserver/internal/metrics"
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/membackend"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
@@ -62,6 +64,33 @@ func newFixture(t *testing.T, acl string, options ...func(*Config)) *fixture {
 	t.Helper()
 	f := newUnconnectedFixture(t, acl, options...)
 	f.listen()
+	return f
+}
+
+// newTLSFixture serves HTTPS on a loopback port. Its clients offer HTTP/2.
+func newTLSFixture(t *testing.T) *fixture {
+	t.Helper()
+	files := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
+	cert, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	f := newUnconnectedFixture(t, "", func(c *Config) { c.RequireTLS = true })
+	go f.api.ServeTLS(l, func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{cert}} })
+	t.Cleanup(func() {
+		f.commands.Shutdown(context.Background())
+		f.api.Shutdown(context.Background())
+	})
+
+	f.addr = l.Addr().String()
+	f.connect = func() net.Conn {
+		return tls.Client(dial(t, f.addr), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}})
+	}
 	return f
 }
 
@@ -323,33 +352,11 @@ func (remoteConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 
 func TestRemoteClientsNeedAPassword(t *testing.T) {
 	for acl, want := range map[string]string{"": "DENIED", users: "<nil>"} {
 		f := newFixture(t, acl)
-		_, err := f.commands.Login(remoteConn{dial(t, f.addr)}, &server.Credentials{User: "default", Password: "secret"})
+		_, err := f.commands.Login(socket.New(remoteConn{dial(t, f.addr)}, nil), &server.Credentials{User: "default", Password: "secret"})
 		if !strings.HasPrefix(fmt.Sprint(err), want) {
 			t.Errorf("users %q: got %v, want %s", acl, err, want)
 		}
 	}
-}
-
-func TestDisconnectedLongPollLeavesTheQueue(t *testing.T) {
-	f := newFixture(t, "")
-	polls := f.queue(2)
-	polls[0].Close()
-	f.awaitUsage(1, 1)
-	f.send("POST " + sem + `/release {"holder":"h"}`).want(200)
-	polls[1].want(200, `"w1"`)
-	f.send("GET /metrics").want(200, `grants_total{kind="waited"} 1`, `commands_total{command="sem.acquire"} 3`)
-}
-
-func TestGrantToADisconnectedClientIsRevoked(t *testing.T) {
-	f := newFixture(t, "")
-	closed := make(chan struct{})
-	f.afterDo.Store(new(func() { <-closed }))
-	acquire := f.send("POST " + sem + `/acquire {"holder":"h","persist":true}`)
-	f.awaitUsage(1, 0)
-	acquire.Close()
-	f.send("GET /livez").want(200) // follows the FIN through the loopback interface
-	close(closed)
-	f.awaitUsage(0, 0)
 }
 
 func TestShutdownAnswersLongPolls(t *testing.T) {

@@ -16,7 +16,7 @@ const defaultUser = "default"
 
 // admit authenticates an API request, and enforces TLS and the same-origin rule.
 func (s *Server) admit(r *http.Request) (*server.Session, error) {
-	if s.cfg.RequireTLS && r.TLS == nil {
+	if s.cfg.RequireTLS && !connOf(r).UsesTLS() {
 		return nil, errTLSRequired
 	}
 	if err := s.crossOrigin.Check(r); err != nil {
@@ -29,7 +29,7 @@ func (s *Server) admit(r *http.Request) (*server.Session, error) {
 func (s *Server) login(r *http.Request) (*server.Session, error) {
 	// Metrics need no TLS, but a password does. If it worked without, nobody would notice that it travels in the clear.
 	// The password is not checked, so this port is no way around --tls-client-ca for guessing either.
-	if s.cfg.RequireTLS && r.TLS == nil && hasCredentials(r) {
+	if s.cfg.RequireTLS && !connOf(r).UsesTLS() && hasCredentials(r) {
 		return nil, errTLSRequired
 	}
 
@@ -93,7 +93,7 @@ func credentialsOf(r *http.Request, isUser func(string) bool) (*server.Credentia
 // checkHost rejects a request that could result from DNS rebinding, in which a web page points its own host name at this
 // server. A firewall does not help against that, because the request comes from a browser inside it.
 func (s *Server) checkHost(r *http.Request) error {
-	if r.TLS != nil {
+	if connOf(r).UsesTLS() {
 		return nil // the browser would have rejected the certificate
 	}
 	host := (&url.URL{Host: r.Host}).Hostname()

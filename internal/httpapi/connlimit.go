@@ -72,7 +72,7 @@ func (l *connLimit) track(accepted net.Conn, state http.ConnState) {
 	defer l.mu.Unlock()
 
 	if state == http.StateNew {
-		tracked := &trackedConn{conn: c, client: client{address: c.address}, state: state}
+		tracked := &trackedConn{conn: c, client: client{address: c.IP()}, state: state}
 		l.conns[c] = tracked
 		l.addEvictable(tracked)
 		if len(l.conns) > l.limit {
@@ -200,5 +200,5 @@ func (l *connLimit) forget(tracked *trackedConn) {
 // evict closes an evictable connection.
 func (l *connLimit) evict(tracked *trackedConn) {
 	l.forget(tracked)
-	tracked.conn.abort()
+	tracked.conn.Abort()
 }

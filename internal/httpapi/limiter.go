@@ -47,7 +47,7 @@ func (l *limiter) run(r *http.Request, user string, read func() response) respon
 	defer cancel()
 
 	conn := connOf(r)
-	for _, key := range []any{client{user: user, address: conn.address}, user, everyone{}} {
+	for _, key := range []any{client{user: user, address: conn.IP()}, user, everyone{}} {
 		g := l.join(key)
 		defer l.leave(key, g)
 

@@ -19,7 +19,7 @@ import (
 	"github.com/semserver/semserver/internal/httpapi/console"
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/metrics"
-	"github.com/semserver/semserver/internal/tlslimit"
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/server"
 )
 
@@ -92,7 +92,7 @@ func New(cfg Config) *Server {
 		warnings: loglimit.New(cfg.Logger, loglimit.Interval),
 	}
 	s.http = http.Server{
-		Handler:           withTLSState(s.routes()),
+		Handler:           s.routes(),
 		ReadHeaderTimeout: readHeaderTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
@@ -111,12 +111,7 @@ func (s *Server) Attach(commands *server.Server) { s.commands.Store(commands) }
 // ServeTLS is like Serve, but uses TLS. It calls config for each connection. The configuration must not offer
 // HTTP/2, because the limits assume one request at a time per connection.
 func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
-	return s.serve(listener{
-		Listener:   l,
-		cfg:        &s.cfg,
-		tls:        &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return config(), nil }},
-		handshakes: tlslimit.New(),
-	})
+	return s.serve(listener{Listener: l, cfg: &s.cfg, tls: socket.NewTLS(config)})
 }
 
 // Serve accepts connections on l and closes l when it returns. It returns nil after Shutdown.

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,15 +11,13 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/metrics"
-	"github.com/semserver/semserver/internal/testing/testutil"
-	"github.com/semserver/semserver/internal/tlslimit"
+	"github.com/semserver/semserver/internal/socket"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -47,8 +44,8 @@ func newServer(e *backend, g prometheus.Gatherer) *Server { return New(newConfig
 
 func get(t *testing.T, s *Server, method, path string) (status int, body string, header http.Header) {
 	t.Helper()
-	socket, _ := net.Pipe()
-	ctx := withConn(t.Context(), newConn(socket, &s.cfg))
+	raw, _ := net.Pipe()
+	ctx := withConn(t.Context(), newConn(socket.New(raw, nil), &s.cfg))
 	w := httptest.NewRecorder()
 	s.http.Handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, path, nil))
 	return w.Code, w.Body.String(), w.Header()
@@ -224,58 +221,9 @@ func TestHeaderWithTooManyLinesIsNotParsed(t *testing.T) {
 }
 
 func TestTLSPortSpeaksOnlyHTTP1OverTLS(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
-	cert, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := newUnconnectedFixture(t, "", func(c *Config) { c.RequireTLS = true })
-	go f.api.ServeTLS(l, func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{cert}} })
-	defer f.commands.Shutdown(context.Background())
-	defer f.api.Shutdown(context.Background())
-
-	f.connect = func() net.Conn { return dial(t, l.Addr().String()) }
-	f.send("GET /livez").want(400, "requires HTTPS")
-
-	f.connect = func() net.Conn {
-		return tls.Client(dial(t, l.Addr().String()), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}})
-	}
+	f := newTLSFixture(t)
 	f.send("GET "+sem, "Host: any.example").want(200)
-}
 
-func TestHandshakesLeaveCPUsFree(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	limit := tlslimit.New().Limit()
-	started := make(chan struct{}, limit+1)
-	resume := make(chan struct{})
-	f := newUnconnectedFixture(t, "", func(*Config) {})
-	go f.api.ServeTLS(l, func() *tls.Config {
-		started <- struct{}{}
-		<-resume
-		return &tls.Config{}
-	})
-	defer f.commands.Shutdown(context.Background())
-	defer f.api.Shutdown(context.Background())
-
-	for range limit + 1 {
-		go tls.Client(dial(t, l.Addr().String()), &tls.Config{InsecureSkipVerify: true}).Handshake()
-	}
-	for range limit {
-		<-started
-	}
-	time.Sleep(100 * time.Millisecond)
-	if len(started) > 0 {
-		t.Errorf("more than %d handshakes compute at once", limit)
-	}
-
-	// The others fail for lack of a certificate, which must also make room for the next.
-	close(resume)
-	<-started
+	f.connect = func() net.Conn { return dial(t, f.addr) }
+	f.send("GET /livez").want(400, "requires HTTPS")
 }

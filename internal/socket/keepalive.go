@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"net"
@@ -17,7 +17,7 @@ const (
 
 // enableKeepAlive configures a TCP connection. It ignores errors, because the connection works without keepalive.
 func enableKeepAlive(c net.Conn) {
-	tcp, ok := unwrap(c).(*net.TCPConn)
+	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return
 	}
@@ -25,12 +25,4 @@ func enableKeepAlive(c net.Conn) {
 	if raw, err := tcp.SyscallConn(); err == nil {
 		raw.Control(setUserTimeout)
 	}
-}
-
-// unwrap returns the connection under TLS and similar layers.
-func unwrap(c net.Conn) net.Conn {
-	if wrapper, ok := c.(interface{ NetConn() net.Conn }); ok {
-		return unwrap(wrapper.NetConn())
-	}
-	return c
 }

@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"errors"
@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket makes nonblocking system calls on a connection. It is nil if the connection has no file descriptor.
+// syscalls makes the nonblocking calls on a connection. It is nil if the connection has no file descriptor.
 // It is not safe for concurrent use.
-type socket struct {
+type syscalls struct {
 	raw syscall.RawConn
 
 	// poll and read are the callbacks for raw.Control. They are created once, and pass their arguments and results
@@ -24,8 +24,8 @@ type socket struct {
 	err        error
 }
 
-func newSocket(c net.Conn) *socket {
-	sc, ok := unwrap(c).(syscall.Conn)
+func newSyscalls(c net.Conn) *syscalls {
+	sc, ok := c.(syscall.Conn)
 	if !ok {
 		return nil
 	}
@@ -34,7 +34,7 @@ func newSocket(c net.Conn) *socket {
 		return nil
 	}
 
-	s := &socket{raw: raw}
+	s := &syscalls{raw: raw}
 	s.read = func(fd uintptr) { s.n, s.err = unix.Read(int(fd), s.buf) }
 	s.poll = func(fd uintptr) {
 		s.fds[0] = unix.PollFd{Fd: int32(fd), Events: unix.POLLRDHUP}
@@ -44,7 +44,7 @@ func newSocket(c net.Conn) *socket {
 }
 
 // control runs a callback and retries it after EINTR. It fails if the connection is closed.
-func (s *socket) control(callback func(uintptr)) error {
+func (s *syscalls) control(callback func(uintptr)) error {
 	for {
 		if err := s.raw.Control(callback); err != nil {
 			return err
@@ -56,7 +56,7 @@ func (s *socket) control(callback func(uintptr)) error {
 }
 
 // peerClosed reports whether the connection is closed, reset or half-closed, even if it has unread data.
-func (s *socket) peerClosed() bool {
+func (s *syscalls) peerClosed() bool {
 	if s == nil {
 		return false
 	}
@@ -68,7 +68,7 @@ func (s *socket) peerClosed() bool {
 
 // readNow reads without blocking. If there is no data, it returns os.ErrDeadlineExceeded, which crypto/tls
 // treats as temporary.
-func (s *socket) readNow(b []byte) (int, error) {
+func (s *syscalls) readNow(b []byte) (int, error) {
 	if s == nil {
 		return 0, os.ErrDeadlineExceeded
 	}
