@@ -1,6 +1,7 @@
 package server
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -201,4 +202,19 @@ func (p *parser) cursor(argName string) uint64 {
 		p.failf("%s must be 0 or a cursor from an earlier reply", argName)
 	}
 	return n
+}
+
+// parseUint parses decimal digits. It is on the hot path, where strconv would need a string.
+func parseUint(b []byte) (n uint64, ok bool) {
+	for _, c := range b {
+		if c < '0' || c > '9' {
+			return 0, false
+		}
+		digit := uint64(c - '0')
+		if n > math.MaxUint64/10 || 10*n > math.MaxUint64-digit {
+			return 0, false // overflow
+		}
+		n = 10*n + digit
+	}
+	return n, len(b) > 0
 }

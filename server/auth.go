@@ -43,12 +43,6 @@ func (c *conn) authenticate(name, password string) error {
 
 // logOut switches to the default user. The client is authenticated only if that user needs no password.
 func (c *conn) logOut(users *userSet) {
-	// The time to authenticate starts only when the client loses its login. Otherwise an unauthenticated client
-	// could stay connected forever by repeating RESET.
-	if !c.in.unauthenticated {
-		c.timeouts.loggedOutAt = time.Now()
-	}
-
 	c.users = users
 	c.user = users.Default
 	c.updateInfo(func(i *clientInfo) {
@@ -67,7 +61,7 @@ func (c *conn) refreshUser() bool {
 		return false
 	}
 
-	if c.in.unauthenticated {
+	if !c.loggedIn() {
 		c.logOut(users) // the default user may no longer need a password
 		return true
 	}

@@ -5,7 +5,11 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
+
+// maxBatchBytes is the size of the commands at which a batch is full.
+const maxBatchBytes = 64 << 10
 
 // addToBatch adds a request or a SEM.POLL to the batch. It executes the batch if that is full, and after two kinds
 // of request. One is a blocking SEM.ACQUIRE, because later commands must not run until it has its reply. The other
@@ -57,7 +61,7 @@ func (c *conn) execBatch() {
 			c.writeResults()
 			c.flushIfFull()
 		case call.request == nil: // dropped by dropStaleRequests
-			c.out.nullArray()
+			c.out.NullArray()
 		default:
 			reply := replies[0]
 			replies = replies[1:]
@@ -111,7 +115,7 @@ func (c *conn) answer(call *call, reply semaphore.Reply) {
 
 	// The status is WAITING rather than QUEUED, because the Java client Lettuce treats QUEUED as the reply to a
 	// command inside MULTI.
-	c.out.value(status("WAITING"))
+	c.out.Value(stream.Status("WAITING"))
 }
 
 // callBackend passes the requests of calls to do, and returns a reply for each call that has a request.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 const (
@@ -19,8 +20,8 @@ const (
 // chargeBuffers reports the memory of the connection to Config.Buffers, which may disconnect other clients to make
 // room. Call it after that memory has changed, and before the connection blocks.
 func (c *conn) chargeBuffers() {
-	bytes := grownSize(c.in.buf) + grownSize(c.out.buf) + c.waits.resultBytes()
-	if c.batchBytes > bufferSize { // a batch that came in one pooled buffer is free, like that buffer
+	bytes := c.stream.Memory() + c.waits.resultBytes()
+	if c.batchBytes > stream.BufferSize { // a batch that came in one pooled buffer is free, like that buffer
 		bytes += c.batchBytes
 	}
 	for _, page := range c.pages {
@@ -33,15 +34,6 @@ func (c *conn) chargeBuffers() {
 		bytes += c.tx.memory
 	}
 	c.account.Set(bytes + c.execMemory)
-}
-
-// grownSize returns the size of a buffer, or 0 if it comes from the pool. Every connection needs those, and
-// Config.MaxClients limits them.
-func grownSize(buffer []byte) int {
-	if cap(buffer) <= bufferSize {
-		return 0
-	}
-	return cap(buffer)
 }
 
 // reserveRows waits until a listing may run. If it returns nil, the caller must call releaseRows, and must not wait
@@ -87,11 +79,7 @@ func (c *conn) encodePages(calls []call, replies []semaphore.Reply) {
 			continue
 		}
 
-		earlier := c.out.buf
-		c.out.buf = nil
-		c.encodeReply(call, *reply)
-		c.pages = append(c.pages, c.out.buf)
-		c.out.buf = earlier
+		c.pages = append(c.pages, c.out.Aside(func() { c.encodeReply(call, *reply) }))
 
 		reply.Value = nil // frees the rows
 		rows += call.rows
@@ -104,14 +92,7 @@ func (c *conn) encodePages(calls []call, replies []semaphore.Reply) {
 
 // writePage moves the oldest of c.pages to the write buffer.
 func (c *conn) writePage() {
-	page := c.pages[0]
+	c.out.Raw(c.pages[0])
 	c.pages[0] = nil
 	c.pages = c.pages[1:]
-
-	if c.out.buf == nil {
-		c.out.buf = page
-		return
-	}
-	c.out.buf = append(c.out.buf, page...)
-	c.out.pool.put(page)
 }

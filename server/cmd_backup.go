@@ -83,13 +83,14 @@ func handleBackup(c *conn, _ []string) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode the backup: %w", err)
 	}
-	c.out.header('$', size)
+	c.out.BulkHeader(size)
 	if _, err := backup.WriteTo(replyStream{c}); err != nil {
-		c.failWrites(err)
+		c.stream.Abort() // the reply cannot be completed
+		c.closing = true
 		c.server.warnings.Warn("a backup was not sent completely", "client", c.remoteAddr, "error", err)
 		return noReply{}, nil
 	}
-	c.out.line("", "")
+	c.out.Raw([]byte("\r\n"))
 
 	if o := c.server.cfg.Observer; o != nil {
 		o.BackedUp(c.identity(), backup.Summary())
@@ -102,10 +103,10 @@ type replyStream struct{ conn *conn }
 
 func (s replyStream) Write(data []byte) (int, error) {
 	c := s.conn
-	c.out.buf = append(c.out.buffer(), data...)
+	c.out.Raw(data)
 	c.flush()
-	if c.writeErr != nil {
-		return 0, c.writeErr
+	if !c.stream.CanWrite() {
+		return 0, c.stream.Err()
 	}
 	return len(data), nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // maxClientNameBytes limits the names of a client and its library.
@@ -27,9 +28,9 @@ func clientCommand() *command {
 			summary: "Closes other connections, by address or by the filters of CLIENT LIST."},
 		{name: "unblock", usage: "client-id [TIMEOUT | ERROR]", flags: flagAdmin, handle: handleClientUnblock,
 			summary: "Ends a connection's wait with null or with UNBLOCKED."},
-		{name: "no-evict", usage: "state", flags: flagAdmin, handle: always(statusOK), summary: "Has no effect."},
-		{name: "no-touch", usage: "state", handle: always(statusOK), summary: "Has no effect."},
-		{name: "tracking", usage: "state [option...]", handle: always(statusOK), summary: "Has no effect."},
+		{name: "no-evict", usage: "state", flags: flagAdmin, handle: always(stream.OK), summary: "Has no effect."},
+		{name: "no-touch", usage: "state", handle: always(stream.OK), summary: "Has no effect."},
+		{name: "tracking", usage: "state [option...]", handle: always(stream.OK), summary: "Has no effect."},
 	}}
 }
 
@@ -47,7 +48,7 @@ func handleClientSetName(c *conn, args []string) (any, error) {
 		return nil, err
 	}
 	c.updateInfo(func(i *clientInfo) { i.name = args[0] })
-	return statusOK, nil
+	return stream.OK, nil
 }
 
 func handleClientSetInfo(c *conn, args []string) (any, error) {
@@ -64,7 +65,7 @@ func handleClientSetInfo(c *conn, args []string) (any, error) {
 		return nil, err
 	}
 	c.updateInfo(change)
-	return statusOK, nil
+	return stream.OK, nil
 }
 
 // checkClientName validates a value for CLIENT LIST, whose fields are separated by spaces.
@@ -78,13 +79,13 @@ func checkClientName(what, name string) error {
 	return nil
 }
 
-func handleClientInfo(c *conn, _ []string) (any, error) { return verbatim(c.describe()), nil }
+func handleClientInfo(c *conn, _ []string) (any, error) { return stream.Verbatim(c.describe()), nil }
 
 // describe returns the connection's line in CLIENT LIST. Any goroutine may call it.
 func (c *conn) describe() string {
 	info := c.info.Load()
 	age := time.Since(c.created)
-	idle := max(0, time.Since(time.UnixMilli(c.lastRead.Load())))
+	idle := max(0, time.Since(c.stream.LastRead()))
 
 	flags := "N" // as in Redis, N means no flags and b means blocked
 	if c.blocked.Load() != nil {
@@ -164,7 +165,7 @@ func handleClientList(c *conn, args []string) (any, error) {
 	for _, other := range conns {
 		text.WriteString(other.describe())
 	}
-	c.out.verbatim(text.String())
+	c.out.Value(stream.Verbatim(text.String()))
 	return noReply{}, nil
 }
 
@@ -189,7 +190,7 @@ func handleClientKill(c *conn, args []string) (any, error) {
 	if len(conns) == 0 {
 		return nil, errorf("No such client")
 	}
-	return statusOK, nil
+	return stream.OK, nil
 }
 
 func handleClientUnblock(c *conn, args []string) (any, error) {

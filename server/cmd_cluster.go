@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 const (
@@ -102,17 +103,17 @@ func clusterNodeID(id string) string {
 }
 
 func clusterSlotsReply(s shard) (any, error) {
-	slots := array{0, clusterSlots - 1}
+	slots := stream.Array{0, clusterSlots - 1}
 	for _, n := range s.nodes {
 		if n.Role != RoleUnreachable {
-			slots = append(slots, array{n.host, n.port, n.id, pairs{}})
+			slots = append(slots, stream.Array{n.host, n.port, n.id, stream.Map{}})
 		}
 	}
-	return array{slots}, s.err
+	return stream.Array{slots}, s.err
 }
 
 func clusterShardsReply(s shard) (any, error) {
-	var nodes array
+	var nodes stream.Array
 	for i, n := range s.nodes {
 		role := "replica"
 		if i == 0 {
@@ -123,7 +124,7 @@ func clusterShardsReply(s shard) (any, error) {
 			health = "fail"
 		}
 
-		nodes = append(nodes, pairs{
+		nodes = append(nodes, stream.Map{
 			"id", n.id,
 			"port", n.port,
 			"ip", n.host,
@@ -133,7 +134,7 @@ func clusterShardsReply(s shard) (any, error) {
 			"health", health,
 		})
 	}
-	return array{pairs{"slots", array{0, clusterSlots - 1}, "nodes", nodes}}, s.err
+	return stream.Array{stream.Map{"slots", stream.Array{0, clusterSlots - 1}, "nodes", nodes}}, s.err
 }
 
 func clusterNodesReply(s shard) (any, error) {
@@ -162,7 +163,7 @@ func clusterNodesReply(s shard) (any, error) {
 		address := fmt.Sprintf("%s:%d@%d", n.host, n.port, peerPort)
 		fmt.Fprintf(&text, "%s %s %s %s 0 0 %d %s%s\n", n.id, address, flags, master, s.Term, link, slots)
 	}
-	return verbatim(text.String()), s.err
+	return stream.Verbatim(text.String()), s.err
 }
 
 func clusterInfoReply(s shard) (any, error) {
@@ -173,7 +174,7 @@ func clusterInfoReply(s shard) (any, error) {
 		served = 0
 	}
 
-	return verbatim(formatFields([]Field{
+	return stream.Verbatim(formatFields([]Field{
 		field("cluster_state", state),
 		field("cluster_slots_assigned", clusterSlots),
 		field("cluster_slots_ok", served),

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // commandCommand describes COMMAND. Cluster clients use it to find the key in a command, and redis-cli uses it
@@ -37,7 +38,7 @@ func handleCommandGetKeys(c *conn, words []string) (any, error) {
 	case err != nil:
 		return nil, errorf("Invalid number of arguments specified for command")
 	default:
-		return array{string(rest[0])}, nil
+		return stream.Array{string(rest[0])}, nil
 	}
 }
 
@@ -53,8 +54,8 @@ func (t *commandTable) named(names []string) (commands []*command) {
 }
 
 // commandInfos returns the reply to COMMAND INFO, which has null for a nil command.
-func commandInfos(commands []*command) array {
-	infos := make(array, len(commands))
+func commandInfos(commands []*command) stream.Array {
+	infos := make(stream.Array, len(commands))
 	for i, c := range commands {
 		if c == nil {
 			continue
@@ -77,7 +78,7 @@ func commandInfos(commands []*command) array {
 		})
 		keyIndex := oneIf(c.keyAccess != 0)
 
-		infos[i] = array{
+		infos[i] = stream.Array{
 			c.fullName,
 			arity,
 			statusSet(flags),
@@ -85,7 +86,7 @@ func commandInfos(commands []*command) array {
 			keyIndex, // the last key
 			keyIndex, // the step between keys
 			statusSet(c.categories()),
-			array{}, // tips
+			stream.Array{}, // tips
 			keySpecs(c.keyAccess),
 			commandInfos(c.subcommands),
 		}
@@ -94,7 +95,7 @@ func commandInfos(commands []*command) array {
 }
 
 // keySpecs says in Redis 7's format that the first argument is the only key, or that there is none.
-func keySpecs(access acl.Access) array {
+func keySpecs(access acl.Access) stream.Array {
 	var flags []string
 	switch access {
 	case acl.Read:
@@ -105,19 +106,19 @@ func keySpecs(access acl.Access) array {
 		return nil
 	}
 
-	return array{pairs{
+	return stream.Array{stream.Map{
 		"flags", statusSet(flags),
-		"begin_search", pairs{"type", "index", "spec", pairs{"index", 1}},
-		"find_keys", pairs{"type", "range", "spec", pairs{"lastkey", 0, "keystep", 1, "limit", 0}},
+		"begin_search", stream.Map{"type", "index", "spec", stream.Map{"index", 1}},
+		"find_keys", stream.Map{"type", "range", "spec", stream.Map{"lastkey", 0, "keystep", 1, "limit", 0}},
 	}}
 }
 
-func commandDocs(commands []*command) (docs pairs) {
+func commandDocs(commands []*command) (docs stream.Map) {
 	for _, c := range commands {
 		if c == nil {
 			continue
 		}
-		doc := pairs{"summary", c.summary, "since", "1.0.0", "group", c.group}
+		doc := stream.Map{"summary", c.summary, "since", "1.0.0", "group", c.group}
 		if c.args != nil {
 			doc = append(doc, "arguments", argDocs(c.args))
 		}
@@ -129,9 +130,9 @@ func commandDocs(commands []*command) (docs pairs) {
 	return docs
 }
 
-func argDocs(specs []argSpec) (docs array) {
+func argDocs(specs []argSpec) (docs stream.Array) {
 	for _, s := range specs {
-		doc := pairs{"name", s.name, "type", s.kind}
+		doc := stream.Map{"name", s.name, "type", s.kind}
 		if s.children != nil {
 			doc = append(doc, "arguments", argDocs(s.children))
 		} else if s.kind != "pure-token" {
@@ -152,9 +153,9 @@ func argDocs(specs []argSpec) (docs array) {
 	return docs
 }
 
-func statusSet(names []string) (s set) {
+func statusSet(names []string) (s stream.Set) {
 	for _, name := range names {
-		s = append(s, status(name))
+		s = append(s, stream.Status(name))
 	}
 	return s
 }

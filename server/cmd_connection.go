@@ -3,6 +3,8 @@ package server
 import (
 	"strconv"
 	"strings"
+
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // redisVersion is the version that HELLO and INFO report. Clients use it to detect features.
@@ -20,8 +22,8 @@ func connectionCommands() []*command {
 		{name: "quit", flags: flagFast | anyTime, handle: handleQuit, summary: "Closes the connection."},
 		{name: "reset", flags: flagFast | anyTime, handle: handleReset, summary: "Resets the connection."},
 		{name: "select", usage: "index", flags: flagFast, handle: handleSelect, summary: "Accepts database 0 only."},
-		{name: "readonly", flags: flagFast, handle: always(statusOK), summary: "Has no effect."},
-		{name: "readwrite", flags: flagFast, handle: always(statusOK), summary: "Has no effect."},
+		{name: "readonly", flags: flagFast, handle: always(stream.OK), summary: "Has no effect."},
+		{name: "readwrite", flags: flagFast, handle: always(stream.OK), summary: "Has no effect."},
 		clientCommand(),
 		commandCommand(),
 	}
@@ -32,11 +34,11 @@ func handleAuth(c *conn, args []string) (any, error) {
 	case len(args) > 2:
 		return nil, errSyntax
 	case len(args) == 2:
-		return statusOK, c.authenticate(args[0], args[1])
+		return stream.OK, c.authenticate(args[0], args[1])
 	case c.users.Default.AllowsAnonymous():
 		return nil, errNoPassword
 	}
-	return statusOK, c.authenticate(c.users.Default.Name, args[0])
+	return stream.OK, c.authenticate(c.users.Default.Name, args[0])
 }
 
 // helloRequest holds the arguments of HELLO.
@@ -97,7 +99,7 @@ func handleHello(c *conn, args []string) (any, error) {
 			return nil, err
 		}
 	}
-	if c.in.unauthenticated {
+	if !c.loggedIn() {
 		return nil, errHelloNoAuth
 	}
 
@@ -105,14 +107,14 @@ func handleHello(c *conn, args []string) (any, error) {
 		i.protocol = hello.protocol
 		i.name = hello.name
 	})
-	return pairs{
+	return stream.Map{
 		"server", "semserver",
 		"version", redisVersion,
 		"proto", hello.protocol,
 		"id", int64(c.id),
 		"mode", c.server.redisMode(),
 		"role", "master",
-		"modules", array{},
+		"modules", stream.Array{},
 	}, nil
 }
 
@@ -121,24 +123,24 @@ func handlePing(c *conn, args []string) (any, error) {
 	case len(args) > 1:
 		return nil, errWrongArity("ping")
 	case c.inSubscriberMode():
-		return array{"pong", strings.Join(args, "")}, nil
+		return stream.Array{"pong", strings.Join(args, "")}, nil
 	case len(args) == 1:
 		return args[0], nil
 	}
-	return status("PONG"), nil
+	return stream.Status("PONG"), nil
 }
 
 func handleEcho(_ *conn, args []string) (any, error) { return args[0], nil }
 
 func handleQuit(c *conn, _ []string) (any, error) {
 	c.closing = true
-	return statusOK, nil
+	return stream.OK, nil
 }
 
 func handleReset(c *conn, _ []string) (any, error) {
 	c.discardWaits()
 	c.reset()
-	return status("RESET"), nil
+	return stream.Status("RESET"), nil
 }
 
 // handleSelect rejects other databases, because a client would expect them to have separate semaphores.
@@ -150,5 +152,5 @@ func handleSelect(_ *conn, args []string) (any, error) {
 	if database != 0 {
 		return nil, errorf("DB index is out of range")
 	}
-	return statusOK, nil
+	return stream.OK, nil
 }

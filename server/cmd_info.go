@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // Section is a section of the INFO reply.
@@ -61,7 +63,7 @@ func handleInfo(c *conn, args []string) (any, error) {
 			add(section.Name, func() []Field { return section.Fields })
 		}
 	}
-	return verbatim(strings.Join(sections, "\r\n")), nil
+	return stream.Verbatim(strings.Join(sections, "\r\n")), nil
 }
 
 // formatFields returns "name:value" lines. In values, it replaces anything that a client could mistake for a line break.
@@ -190,4 +192,11 @@ func (s *Server) semaphoresInfo() []Field {
 		field("max_waiters_all", limits.MaxWaitersAll),
 		field("max_semaphores", limits.MaxSemaphores),
 	}
+}
+
+func oneIf(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
 }

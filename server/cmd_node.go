@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/semserver/semserver/internal/wire"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 func nodeCommand() *command {
@@ -56,7 +57,7 @@ func (s *Server) Nodes() ([]wire.Node, bool) {
 
 func handleNodeList(c *conn, _ []string) (any, error) {
 	nodes, err := c.server.listNodes()
-	var reply array
+	var reply stream.Array
 	for _, node := range nodes {
 		reply = append(reply, asMap(node))
 	}
@@ -99,17 +100,17 @@ func (s *Server) transferLeadership(ctx context.Context, args []string) (any, er
 		return nil, errWrongArity("sem.node|transfer")
 	}
 	if len(args) == 0 {
-		return statusOK, s.cfg.ClusterAdmin.Transfer(ctx, "")
+		return stream.OK, s.cfg.ClusterAdmin.Transfer(ctx, "")
 	}
 	id, err := s.resolveNode(args[0])
 	if err != nil {
 		return nil, err
 	}
-	return statusOK, s.cfg.ClusterAdmin.Transfer(ctx, id)
+	return stream.OK, s.cfg.ClusterAdmin.Transfer(ctx, id)
 }
 
 func (s *Server) snapshot(ctx context.Context, _ []string) (any, error) {
-	return statusOK, s.cfg.ClusterAdmin.Snapshot(ctx)
+	return stream.OK, s.cfg.ClusterAdmin.Snapshot(ctx)
 }
 
 // resolveNode turns an ID or a unique label into an ID. It treats an unknown name as an ID, because the leader

@@ -4,7 +4,11 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
+
+// maxSubscriptions limits the channels of one connection.
+const maxSubscriptions = 128
 
 // pubsubCommands exist because some client libraries subscribe when they connect.
 func pubsubCommands() []*command {
@@ -17,7 +21,7 @@ func pubsubCommands() []*command {
 
 // inSubscriberMode reports whether the client has subscriptions and uses RESP2. As in Redis, most commands are then
 // rejected, because a RESP2 client cannot tell their replies from published messages.
-func (c *conn) inSubscriberMode() bool { return len(c.channels) > 0 && !c.out.resp3 }
+func (c *conn) inSubscriberMode() bool { return len(c.channels) > 0 && !c.out.RESP3() }
 
 func handleSubscribe(c *conn, channels []string) (any, error) {
 	if len(c.channels)+len(channels) > maxSubscriptions {
@@ -30,7 +34,7 @@ func handleSubscribe(c *conn, channels []string) (any, error) {
 		if !slices.Contains(c.channels, channel) {
 			c.channels = append(c.channels, channel)
 		}
-		c.out.value(push{"subscribe", channel, len(c.channels)})
+		c.out.Value(stream.Push{"subscribe", channel, len(c.channels)})
 	}
 	c.updateInfo(func(i *clientInfo) { i.subscriptions = len(c.channels) })
 	return noReply{}, nil
@@ -41,11 +45,11 @@ func handleUnsubscribe(c *conn, channels []string) (any, error) {
 		channels = slices.Clone(c.channels)
 	}
 	if len(channels) == 0 {
-		return push{"unsubscribe", nil, 0}, nil
+		return stream.Push{"unsubscribe", nil, 0}, nil
 	}
 	for _, channel := range channels {
 		c.channels = slices.DeleteFunc(c.channels, func(s string) bool { return s == channel })
-		c.out.value(push{"unsubscribe", channel, len(c.channels)})
+		c.out.Value(stream.Push{"unsubscribe", channel, len(c.channels)})
 	}
 	c.updateInfo(func(i *clientInfo) { i.subscriptions = len(c.channels) })
 	return noReply{}, nil

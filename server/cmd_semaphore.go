@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 func semaphoreCommands() []*command {
@@ -103,7 +104,7 @@ func handleSemPing(c *conn, _ []string) (any, error) {
 	if err := c.server.ready(); err != nil {
 		return nil, semaphore.Errorf(semaphore.CodeDown, "%v", err)
 	}
-	return status("PONG"), nil
+	return stream.Status("PONG"), nil
 }
 
 func handleSemHelp(c *conn, _ []string) (any, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/glob"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 func serverCommands() []*command {
@@ -20,7 +21,7 @@ func serverCommands() []*command {
 			{name: "load", flags: flagAdmin, handle: handleACLLoad, summary: "Reloads the ACL file or password file."},
 		}},
 		{name: "time", flags: flagFast, handle: handleTime, summary: "Returns the server's time."},
-		{name: "role", flags: flagFast | flagAdmin, handle: always(array{"master", 0, array{}}), summary: "Returns master on every node."},
+		{name: "role", flags: flagFast | flagAdmin, handle: always(stream.Array{"master", 0, stream.Array{}}), summary: "Returns master on every node."},
 		{name: "get", usage: "key", flags: flagReadonly | flagFast, handle: handleGet,
 			summary: "Returns null for the key that StackExchange.Redis reads when it connects, and fails for all others."},
 		clusterCommand(),
@@ -45,14 +46,14 @@ func handleConfigGet(c *conn, args []string) (any, error) {
 		field("maxclients", c.server.cfg.MaxClients),
 		field("maxmemory", c.server.cfg.Limits.MaxMemory),
 		{"maxmemory-policy", "noeviction"},
-		field("proto-max-bulk-len", maxCommandBytes),
+		field("proto-max-bulk-len", stream.MaxCommandBytes),
 		{"replica-read-only", "no"},
 		{"save", ""},
 		{"slave-read-only", "no"},
 		field("timeout", int(c.server.cfg.IdleTimeout.Seconds())),
 	}
 
-	var reply pairs
+	var reply stream.Map
 	for _, arg := range args {
 		arg = strings.ToLower(arg)
 		if len(arg) > glob.MaxPattern {
@@ -81,10 +82,10 @@ func handleACLLoad(c *conn, _ []string) (any, error) {
 	if !c.refreshUser() {
 		c.closing = true
 	}
-	return statusOK, nil
+	return stream.OK, nil
 }
 
 func handleTime(*conn, []string) (any, error) {
 	now := time.Now()
-	return array{fmt.Sprint(now.Unix()), fmt.Sprint(now.Nanosecond() / 1000)}, nil
+	return stream.Array{fmt.Sprint(now.Unix()), fmt.Sprint(now.Nanosecond() / 1000)}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // maxTransactionRows limits the total page size of the listings, such as SEM.HOLDERS, in one transaction. EXEC holds
@@ -19,7 +20,7 @@ func transactionCommands() []*command {
 		{name: "multi", flags: flagFast | flagNoQueue, handle: handleMulti, summary: "Starts a transaction."},
 		{name: "exec", flags: flagNoQueue, handle: handleExec, summary: "Executes the transaction."},
 		{name: "discard", flags: flagFast | flagNoQueue | flagNoACL, handle: handleDiscard, summary: "Discards the transaction."},
-		{name: "unwatch", flags: flagFast, handle: always(statusOK), summary: "Has no effect."},
+		{name: "unwatch", flags: flagFast, handle: always(stream.OK), summary: "Has no effect."},
 	}
 }
 
@@ -46,16 +47,16 @@ func (c *conn) queueInTransaction(call *call, args [][]byte) {
 	tx.rows += call.rows
 
 	switch {
-	case len(tx.commands) == semaphore.MaxBatch || tx.bytes > maxCommandBytes:
+	case len(tx.commands) == semaphore.MaxBatch || tx.bytes > stream.MaxCommandBytes:
 		tx.failed = true
-		c.writeError(errorf("transaction is longer than %d commands or %d bytes", semaphore.MaxBatch, maxCommandBytes))
+		c.writeError(errorf("transaction is longer than %d commands or %d bytes", semaphore.MaxBatch, stream.MaxCommandBytes))
 	case tx.rows > maxTransactionRows:
 		tx.failed = true
 		c.writeError(errorf("transaction lists more than %d rows; use a smaller COUNT", maxTransactionRows))
 	default:
 		tx.commands = append(tx.commands, copied)
 		tx.memory += memory
-		c.out.value(status("QUEUED"))
+		c.out.Value(stream.Status("QUEUED"))
 	}
 }
 
@@ -78,7 +79,7 @@ func handleMulti(c *conn, _ []string) (any, error) {
 		return nil, errorf("MULTI calls can not be nested")
 	}
 	c.tx = &transaction{}
-	return statusOK, nil
+	return stream.OK, nil
 }
 
 func handleDiscard(c *conn, _ []string) (any, error) {
@@ -86,7 +87,7 @@ func handleDiscard(c *conn, _ []string) (any, error) {
 		return nil, errorf("DISCARD without MULTI")
 	}
 	c.tx = nil
-	return statusOK, nil
+	return stream.OK, nil
 }
 
 // handleExec passes all of the transaction's backend requests in one batch, which is atomic in cluster mode. The
@@ -131,7 +132,7 @@ func handleExec(c *conn, _ []string) (any, error) {
 	c.encodePages(calls, replies)
 
 	// Encode every reply even after a write has failed, so that flush revokes the grants.
-	c.out.arrayHeader(len(calls))
+	c.out.ArrayHeader(len(calls))
 	for i := range calls {
 		call := &calls[i]
 		switch {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // command is an entry in the command table.
@@ -38,8 +39,11 @@ type command struct {
 }
 
 // A handler executes a command that does not use the backend. It receives the arguments after the command's
-// name, and returns a reply for writer.value.
+// name, and returns a reply for [stream.Writer.Value].
 type handler func(c *conn, args []string) (any, error)
+
+// noReply is the reply of a handler that has already written one.
+type noReply struct{}
 
 // privilegedOption is an option that needs a permission in addition to that of its command. The permission is
 // the name of another command, or "command|option".
@@ -261,9 +265,9 @@ func runnable(commands []*command) (all []*command) {
 	return all
 }
 
-func helpLines(commands []*command) (lines array) {
+func helpLines(commands []*command) (lines stream.Array) {
 	for _, c := range runnable(commands) {
-		lines = append(lines, status(c.syntax()+" - "+c.summary))
+		lines = append(lines, stream.Status(c.syntax()+" - "+c.summary))
 	}
 	return lines
 }

@@ -2,9 +2,8 @@ package server
 
 import (
 	"container/list"
-	"errors"
+	"context"
 	"net"
-	"os"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -13,16 +12,8 @@ import (
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
-
-const (
-	// releaseBuffersAfter is how long an idle connection keeps its read buffer. Without a buffer, the next command
-	// costs an extra system call (see reader.fill), so a busy connection should keep its buffer.
-	releaseBuffersAfter = time.Second
-)
-
-// errWoken is the result of a read that waker.wake has interrupted.
-var errWoken = errors.New("woken")
 
 // conn is a client connection. One goroutine serves it.
 type conn struct {
@@ -37,16 +28,12 @@ type conn struct {
 	account    *budget.Account // in Config.Buffers
 
 	// These fields belong to the connection's goroutine.
-	in         reader
-	out        writer
-	readErr    error // set once there is no more input to read; the commands in the buffer are still executed
-	writeErr   error // set once a write has failed; the socket is then closed
-	closing    bool  // the connection closes after the next flush
-	peeked     bool  // a nonblocking read has added input to the buffer, so the next read need not wait for more
-	timeouts   timeouts
-	pending    *list.Element // this connection's entry in Server.pending; nil once it is established
-	users      *userSet      // the version of the users that refreshUser saw last
-	user       *acl.User     // the client's user. Invariant: it belongs to users.
+	stream     *stream.Stream
+	out        *stream.Writer // that of stream
+	closing    bool           // the connection closes after the next flush
+	pending    *list.Element  // this connection's entry in Server.pending; nil once it is established
+	users      *userSet       // the version of the users that refreshUser saw last
+	user       *acl.User      // the client's user. Invariant: it belongs to users.
 	parser     parser
 	requests   []semaphore.Request // scratch space for callBackend
 	tx         *transaction        // nil outside MULTI
@@ -73,12 +60,11 @@ type conn struct {
 	unsent []unsentGrant
 
 	// These fields are also used by other goroutines.
-	waker       waker
+	woken       chan struct{}
 	waits       waitSet
 	info        atomic.Pointer[clientInfo]
 	blocked     atomic.Pointer[blockedCall] // nil unless a blocking SEM.ACQUIRE is running
 	lastCommand atomic.Pointer[command]
-	lastRead    atomic.Int64 // when input last arrived, in Unix milliseconds
 }
 
 // clientInfo is the state that CLIENT LIST shows. Other goroutines read it, so updateInfo replaces it with a changed
@@ -99,17 +85,16 @@ func (s *Server) newConn(sock *socket.Conn) *conn {
 		remoteAddr: formatAddr(sock.RemoteAddr()),
 		localAddr:  formatAddr(sock.LocalAddr()),
 		created:    time.Now(),
-		in:         reader{pool: &s.pool},
-		out:        writer{pool: &s.pool},
+		stream:     stream.New(sock, &s.streams),
 		parser:     parser{server: s},
 		users:      s.users.current.Load(),
-		waker:      waker{socket: sock, woken: make(chan struct{}, 1)},
+		woken:      make(chan struct{}, 1),
 	}
 	c.account = s.buffers.NewAccount(c.remoteAddr, c.socket.Abort)
-	c.waits.onEnd = c.waker.wake
+	c.waits.onEnd = c.wake
 	c.waits.onOverdue = c.closeOverdue
 
-	c.lastRead.Store(c.created.UnixMilli())
+	c.out = c.stream.Out()
 	c.reset()
 	return c
 }
@@ -129,10 +114,10 @@ func (c *conn) serve() {
 	for {
 		c.execBuffered()
 		c.flush()
-		if c.closing || c.writeErr != nil {
+		if c.closing || !c.stream.CanWrite() {
 			return
 		}
-		if err := c.read(); err != nil {
+		if err := c.readUntil(c.stream.Deadline()); err != nil {
 			return
 		}
 	}
@@ -140,8 +125,8 @@ func (c *conn) serve() {
 
 // execBuffered executes every complete command in the read buffer, including those that gather adds to it.
 func (c *conn) execBuffered() {
-	for !c.closing && c.writeErr == nil {
-		args, err := c.in.readCommand()
+	for !c.closing && c.stream.CanWrite() {
+		args, err := c.stream.Next(c.loggedIn())
 		if err != nil {
 			// The input cannot be parsed any further. The commands before the error still get their replies.
 			c.execBatch()
@@ -162,93 +147,99 @@ func (c *conn) execBuffered() {
 	c.execBatch()
 }
 
-// read blocks until the read buffer has new input.
-func (c *conn) read() error {
-	if c.peeked {
-		c.peeked = false
-		return nil
-	}
-	if c.readErr != nil {
-		return c.readErr
-	}
-
-	c.in.shrink()
-	now := time.Now()
-	deadline := c.nextReadDeadline(now)
-
-	// The client is between commands. If it stays silent for releaseBuffersAfter, it will probably be idle for a
-	// long time, so release the buffers before waiting any longer.
-	if c.in.buf != nil && c.in.empty() {
-		releaseAt := socket.CoarseDeadline(c.timeouts.read, now, releaseBuffersAfter)
-		if deadline.IsZero() || releaseAt.Before(deadline) {
-			err := c.readUntil(releaseAt)
-			if !errors.Is(err, os.ErrDeadlineExceeded) {
-				return err
-			}
-		}
-		c.releaseBuffers()
-	}
-
-	return c.readUntil(deadline)
-}
-
 // readUntil blocks until there is new input, or the deadline passes.
 func (c *conn) readUntil(deadline time.Time) error {
 	for {
-		err := c.readOrWake(deadline)
-		if !errors.Is(err, errWoken) {
+		gotInput, err := c.read(deadline)
+		if gotInput || err != nil {
 			return err
 		}
 	}
 }
 
-// readOrWake reads from the socket once. It returns errWoken if a wake-up comes before any input.
-func (c *conn) readOrWake(deadline time.Time) error {
-	// Set the deadline first, then check for a shutdown. Shutdown does the opposite: it closes s.shutdown, then sets
-	// a deadline in the past. So either the check sees the shutdown, or Shutdown's deadline interrupts the read.
-	c.setReadDeadline(deadline)
-	if c.server.shuttingDown() {
-		return semaphore.ErrShutdown
+// read is [stream.Stream.Read], but it also fails at shutdown, and if the client has lost its login.
+func (c *conn) read(deadline time.Time) (gotInput bool, err error) {
+	if c.server.shuttingDown() { // a later shutdown wakes the stream
+		return false, semaphore.ErrShutdown
 	}
+
+	c.beforeRead()
+	gotInput, err = c.stream.Read(deadline)
+	if !c.keepsLogin() {
+		return false, errNoAuth
+	}
+	return gotInput, err
+}
+
+// watch is [stream.Stream.Watch], but a client that has lost its login counts as disconnected.
+func (c *conn) watch() (connected bool) {
+	c.beforeRead()
+	connected = c.stream.Watch()
+	return c.keepsLogin() && connected
+}
+
+// beforeRead charges the connection's memory, because a read can block.
+func (c *conn) beforeRead() {
+	c.chargeBuffers()
 
 	// A read returns at once while the client keeps sending, so hundreds of large requests would each run to their end
 	// before a small one gets a CPU. Let them take turns instead.
-	c.chargeBuffers()
 	if c.account.Charged() {
 		runtime.Gosched()
 	}
+}
 
-	c.waker.beginRead()
-	n, err := c.in.fill(c.socket)
-	woken := c.waker.endRead()
+// keepsLogin applies reloaded users, which wake the stream. If they reject the client, it closes the connection.
+func (c *conn) keepsLogin() bool {
+	if c.refreshUser() {
+		return true
+	}
+	c.stream.Abort()
+	return false
+}
 
-	if woken {
-		// The waker has changed the socket's deadline. Record that, because setReadDeadline skips a deadline
-		// that it believes to be set already.
-		c.timeouts.read = longAgo()
+func (c *conn) loggedIn() bool { return c.info.Load().login.authenticated }
 
-		// The wake-up may come from a reload of the users.
-		if !c.refreshUser() {
-			return errNoAuth
+// wake makes the connection's goroutine look at its waits. Any goroutine may call it.
+func (c *conn) wake() {
+	select {
+	case c.woken <- struct{}{}:
+	default:
+	}
+	c.stream.Wake()
+}
+
+// disconnected reports whether the client has closed or half-closed the connection. It does not block.
+func (c *conn) disconnected() bool {
+	if c.isSession {
+		return c.socket.PeerClosed()
+	}
+	return c.stream.Gone()
+}
+
+// whileConnected runs a slow operation, and cancels its context if the client disconnects. It returns when the
+// operation has returned.
+func (c *conn) whileConnected(operation func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		operation(ctx)
+		cancel()
+		c.wake()
+	}()
+
+	for ctx.Err() == nil && !c.server.shuttingDown() {
+		connected := c.watch()
+		if !connected {
+			cancel()
 		}
 	}
-	if n == 0 && woken && errors.Is(err, os.ErrDeadlineExceeded) {
-		return errWoken
-	}
-	if n == 0 {
-		return err
-	}
-
-	// A read can return input together with an error. Keep the error for the next read, so that the input is
-	// executed first.
-	c.lastRead.Store(time.Now().UnixMilli())
-	c.readErr = err
-	return nil
+	<-done
 }
 
 // releaseBuffers frees the memory that an idle or blocked connection does not need.
 func (c *conn) releaseBuffers() {
-	c.in.release()
 	c.batch = nil
 	c.requests = nil
 }
@@ -256,17 +247,10 @@ func (c *conn) releaseBuffers() {
 // close closes the connection, and tries not to lose the last reply.
 func (c *conn) close() {
 	// At shutdown, linger only for the clients that are still sending. Idle clients should not delay the shutdown.
-	if c.closing || (c.server.shuttingDown() && c.hasUnreadInput()) {
+	if c.closing || (c.server.shuttingDown() && c.stream.ReadAvailable()) {
 		c.socket.Linger()
 	}
 	c.socket.Close()
-}
-
-// hasUnreadInput reports whether the socket has data to read. It discards the first byte of that data, so call it
-// only on a connection that is closing.
-func (c *conn) hasUnreadInput() bool {
-	n, _ := c.socket.ReadNow(make([]byte, 1))
-	return n > 0
 }
 
 // reset restores the state of a new connection.
@@ -283,8 +267,7 @@ func (c *conn) updateInfo(change func(*clientInfo)) {
 	change(&info)
 	c.info.Store(&info)
 
-	c.in.unauthenticated = !info.login.authenticated
-	c.out.resp3 = info.protocol == 3
+	c.out.SetRESP3(info.protocol == 3)
 	c.parser.user = info.login.user
 	c.parser.label = c.identity().Label()
 }

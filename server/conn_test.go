@@ -10,7 +10,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -32,22 +31,6 @@ func TestProtocolErrorFollowsEarlierReplies(t *testing.T) {
 	if got := c.readToEOF(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-}
-
-func TestIdleConnectionHoldsNoBuffers(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *testServer) {
-		c := r.pipe(t).noTimeout()
-		for range 3 {
-			c.send("ECHO", strings.Repeat("x", 100)).want("$100\r\n" + strings.Repeat("x", 100) + "\r\n")
-			time.Sleep(24 * time.Hour)
-			synctest.Wait()
-			for _, s := range r.allConns() {
-				if s.in.buf != nil || s.out.buf != nil {
-					t.Errorf("a silent connection keeps %d + %d bytes of buffer", cap(s.in.buf), cap(s.out.buf))
-				}
-			}
-		}
-	})
 }
 
 // FuzzConn checks that any input gets well-formed replies, and leaves no connection or waiter behind.
@@ -132,10 +115,30 @@ func FuzzPipeline(f *testing.F) {
 		}, withPassword)
 		inBubble(t, func(t *testing.T, r *testServer) {
 			c := r.pipe(t).noTimeout()
-			go io.Copy(c.Conn, &chunkedReader{data: pipeline + request("QUIT"), sizes: chunkSizes})
+			go writeInChunks(c.Conn, pipeline+request("QUIT"), chunkSizes)
 			if got := c.readToEOF(); got != want+"+OK\r\n" {
 				t.Errorf("pipeline %q:\ngot  %q\nwant %q", pipeline, got, want)
 			}
 		}, withPassword)
 	})
+}
+
+// malformedInputs must end only their own connection.
+var malformedInputs = []string{
+	"*1\r\n$9223372036854775807\r\n", "*9223372036854775807\r\n", "*1000000000\r\n", "*1\r\n$2000000000\r\nx",
+	"*1\r\n$-2\r\n", "*1\r\n:5\r\n", "POST / HTTP/1.1\r\nHost: x\r\n\r\n", "*-5\r\n$1\r\n", "$4 PING\r\n",
+	"*0\r\n*-1\r\n*1\r\n$4\r\nPING\r\n", "PING\r\nECHO \"a\\x41 b\" 'c\\'d'\r\n\r\n", "*2\r\n$4\r\nECHO\r\n$0\r\n\r\n",
+	"$9223372036854775807 x\r\n", "*1\r\n$+4\r\nPING\r\n", "*+1\r\n", "* 1\r\n", "*1\n$4\nPING\n", "\"", "'\n", "\\x\n",
+}
+
+// writeInChunks writes data in pieces, whose lengths follow from sizes.
+func writeInChunks(w io.Writer, data string, sizes []byte) {
+	for i := 0; data != ""; i++ {
+		n := len(data)
+		if len(sizes) > 0 {
+			n = min(n, int(sizes[i%len(sizes)])%61+1)
+		}
+		io.WriteString(w, data[:n])
+		data = data[n:]
+	}
 }

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 )
+
+// maxReadAhead is the input that a stream buffers while a command blocks.
+const maxReadAhead = 64 << 10
 
 func waysToDisconnect() map[string]func(*client) {
 	return map[string]func(*client){
@@ -49,26 +51,6 @@ func TestDisconnectIsDetectedWithoutSocket(t *testing.T) {
 	r.waitFor(t, "k", 1, 1)
 	b.Close()
 	r.waitFor(t, "k", 1, 0)
-}
-
-func TestFlushAndWatcherPollConcurrently(t *testing.T) {
-	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
-		r, a := holdPermit(t, start(t))
-		r.pollInterval = 20 * time.Microsecond
-		for i := range 50 {
-			holder := fmt.Sprint("b", i)
-			b := r.dial(t).send("SEM.ACQUIRE k HOLDER " + holder + " WAIT 60000")
-			r.waitFor(t, "k", 1, 1)
-			b.raw(strings.Repeat(request("PING"), maxReadAhead/14+100))
-			a.send("SEM.RELEASE k a").want(":1\r\n")
-			if got := b.reply(); !strings.HasPrefix(got, "*5") {
-				t.Fatalf("got %q, want a grant", got)
-			}
-			b.Close()
-			a.send("SEM.RELEASE k " + holder).want(":1\r\n")
-			a.do("SEM.ACQUIRE", "k", "HOLDER", "a")
-		}
-	})
 }
 
 func TestDisconnectIsDetectedWithFullReadBuffer(t *testing.T) {

@@ -48,13 +48,12 @@ func (c *call) disableWait(reason error) {
 
 // dispatch executes a command, or adds it to the current batch or transaction.
 func (c *conn) dispatch(args [][]byte) {
-	c.timeouts.partialSince = time.Time{}
 	if !c.refreshUser() {
 		c.closing = true
 		return
 	}
 
-	call := call{size: c.in.commandSize()}
+	call := call{size: c.stream.CommandSize()}
 	err := c.prepare(&call, args)
 	if call.cmd != nil {
 		call.cmd.calls.Inc()
@@ -92,7 +91,7 @@ func (c *conn) prepare(call *call, args [][]byte) error {
 	// Report NOAUTH before any error of the lookup, so that an unauthenticated client cannot find out which commands
 	// exist.
 	allowedBeforeAuth := cmd != nil && cmd.has(flagNoAuth)
-	if c.in.unauthenticated && !allowedBeforeAuth {
+	if !c.loggedIn() && !allowedBeforeAuth {
 		return errNoAuth
 	}
 	if err != nil {
@@ -191,5 +190,7 @@ func (c *conn) runHandler(call *call) {
 		c.writeError(err)
 		return
 	}
-	c.out.value(reply)
+	if _, written := reply.(noReply); !written {
+		c.out.Value(reply)
+	}
 }

@@ -5,10 +5,12 @@ import (
 	"os"
 	"slices"
 
-	"github.com/tidwall/redcon"
-
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
+
+// maxOutputBytes is the buffered output that triggers a flush during a pipeline.
+const maxOutputBytes = 256 << 10
 
 // unsentGrant is a grant whose reply is still in the write buffer. It can be revoked until its first byte is
 // written.
@@ -28,9 +30,9 @@ func newUnsentGrant(call *call, grant *semaphore.Grant) unsentGrant {
 }
 
 // flush writes the buffered replies, and revokes the grants that cannot reach the client. If the write fails,
-// flush sets writeErr and closes the socket.
+// flush closes the socket.
 func (c *conn) flush() {
-	if len(c.out.buf) == 0 {
+	if c.out.Len() == 0 {
 		return
 	}
 
@@ -46,26 +48,12 @@ func (c *conn) flush() {
 	}
 
 	c.chargeBuffers()
-	written, err := c.socket.Write(c.out.buf)
+	written, err := c.stream.Flush()
 	if err != nil {
 		c.hangUpWaits()
 	}
 	c.revokeUnsent(written)
-	c.out.release()
 	c.chargeBuffers()
-
-	if err != nil {
-		c.failWrites(err)
-	}
-}
-
-// failWrites closes the socket after the first failed write.
-func (c *conn) failWrites(err error) {
-	if c.writeErr != nil {
-		return
-	}
-	c.writeErr = err
-	c.socket.Abort()
 
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.server.warnings.Warn("client is not reading its replies; connection closed", "client", c.remoteAddr, "id", c.id)
@@ -75,10 +63,10 @@ func (c *conn) failWrites(err error) {
 // flushIfFull flushes a full buffer, which limits the memory used by a long pipeline.
 func (c *conn) flushIfFull() {
 	limit := maxOutputBytes
-	if c.in.unauthenticated {
-		limit = bufferSize / 2 // keep an unauthenticated client within one pooled buffer
+	if !c.loggedIn() {
+		limit = stream.BufferSize / 2 // keep an unauthenticated client within one pooled buffer
 	}
-	if len(c.out.buf) >= limit {
+	if c.out.Len() >= limit {
 		c.flush()
 	}
 }
@@ -87,13 +75,19 @@ func (c *conn) flushIfFull() {
 func (c *conn) takeBackUnsent() {
 	errs := c.revokeAndConfirm(c.unsent...)
 
+	defer c.out.SetRESP3(c.out.RESP3())
+
 	// Replace the last grant first, so that the offsets of the earlier ones stay valid.
 	for i, u := range slices.Backward(c.unsent) {
-		reply := []byte(nullArray(u.resp3))
-		if errs[i] != nil {
-			reply = redcon.AppendError(nil, c.server.metrics.countError(errs[i]).Error())
-		}
-		c.out.buf = slices.Replace(c.out.buf, u.start, u.end, reply...)
+		c.out.SetRESP3(u.resp3)
+		reply := c.out.Aside(func() {
+			if errs[i] != nil {
+				c.writeError(errs[i])
+			} else {
+				c.out.NullArray()
+			}
+		})
+		c.out.Replace(u.start, u.end, reply)
 	}
 	c.unsent = nil
 }

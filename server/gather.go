@@ -1,11 +1,8 @@
 package server
 
 import (
-	"errors"
-	"os"
 	"time"
 
-	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -96,7 +93,7 @@ func (g *gatherer) end(size int, now time.Time) {
 func (c *conn) expectRequests() {
 	now := time.Now()
 	if c.gatherer.shouldStart(now) {
-		queued := !c.in.empty() || c.readAvailable()
+		queued := c.stream.HasInput() || c.readAvailable()
 		c.gatherer.start(queued, now)
 	}
 	c.gatherer.answered = 0
@@ -105,55 +102,22 @@ func (c *conn) expectRequests() {
 // gather reads more input for the batch if that is worth it, and reports whether it did. Call it when the read buffer
 // has no complete command left.
 func (c *conn) gather() bool {
-	if len(c.batch) == 0 || c.readErr != nil || c.writeErr != nil {
+	if len(c.batch) == 0 || c.stream.Err() != nil {
 		return false
 	}
 
-	// A client that keeps sending must still get its earlier replies.
-	repliesWaiting := len(c.out.buf) > 0
-	// Leave a large command to conn.read, which charges it to the budget and lets other connections take turns.
-	largeCommand := c.in.buffered() >= bufferSize
-
-	// Otherwise a pipeline that is longer than the read buffer should be one batch.
-	if c.in.full() && !repliesWaiting && !largeCommand && c.readAvailable() {
+	// A pipeline that is longer than the read buffer should be one batch. But a client that keeps sending must still get
+	// its earlier replies.
+	if c.stream.InLongPipeline() && c.out.Len() == 0 && c.readAvailable() {
 		return true
 	}
 
 	if !c.gatherer.shouldWait(c.batchRequests, time.Now()) {
 		return false
 	}
-	err := c.readUntil(c.gatherer.until)
-	switch {
-	case err == nil:
-		return true
-	case errors.Is(err, errNoAuth):
-		c.closing = true
-	case !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, semaphore.ErrShutdown):
-		c.readErr = err
-	}
-	return false
+	return c.readUntil(c.gatherer.until) == nil // an error that matters comes again at the next read
 }
 
-// readAvailable adds the input that has already arrived to the read buffer, and reports whether there was any.
-func (c *conn) readAvailable() bool {
-	// A shutdown ends a connection at its next blocking read, which a busy client must not put off.
-	if c.readErr != nil || c.server.shuttingDown() {
-		return false
-	}
-
-	n, err := c.in.fill(nonblockingReader{c.socket})
-	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-		c.readErr = err
-	}
-	if n == 0 {
-		return false
-	}
-	c.peeked = true
-	c.lastRead.Store(time.Now().UnixMilli())
-	return true
-}
-
-// nonblockingReader returns os.ErrDeadlineExceeded where a read would block.
-type nonblockingReader struct{ socket *socket.Conn }
-
-func (r nonblockingReader) Read(b []byte) (int, error) { return r.socket.ReadNow(b) }
+// readAvailable is [stream.Stream.ReadAvailable], except at shutdown. That ends a connection at its next blocking read,
+// which a busy client must not put off.
+func (c *conn) readAvailable() bool { return !c.server.shuttingDown() && c.stream.ReadAvailable() }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // slowCall is how long the backend takes in these tests.
@@ -173,7 +175,7 @@ func TestRepliesDoNotWaitForTheEndOfALongPipeline(t *testing.T) {
 // A large command must be read by conn.read, which charges it to the budget and lets other connections take turns.
 func TestBatchDoesNotWaitForALargeCommand(t *testing.T) {
 	r := start(t)
-	input := request("SEM.RELEASE k a") + "SEM.RELEASE k b" + strings.Repeat(" ", 4*bufferSize) + "\r\n"
+	input := request("SEM.RELEASE k a") + "SEM.RELEASE k b" + strings.Repeat(" ", 4*stream.BufferSize) + "\r\n"
 	sendDuringCall(t, r, input, func() {}).want("+OK\r\n:0\r\n:0\r\n")
 
 	if got, want := r.fake.batchSizes(), []int{1, 1, 1}; !slices.Equal(got, want) {

@@ -49,16 +49,10 @@ func TestUnauthenticatedClientHoldsAtMostTwoBuffers(t *testing.T) {
 					go func() { _, _ = c.Conn.Write([]byte(send)) }() // returns when the server closes the connection
 				}
 				synctest.Wait()
-				in, out := 0, 0
 				for _, c := range r.allConns() {
-					in, out = in+cap(c.in.buf), out+cap(c.out.buf)
-				}
-				want := bufferSize
-				if s.read {
-					want = 0
-				}
-				if in > conns*bufferSize || out > conns*want {
-					t.Errorf("%d clients hold %d + %d bytes each, want at most %d + %d", conns, in/conns, out/conns, bufferSize, want)
+					if grown := c.stream.Memory(); grown > 0 {
+						t.Fatalf("a client has grown its buffers to %d bytes", grown)
+					}
 				}
 				if got := len(r.allConns()); got != conns {
 					t.Errorf("%d are connected, want %d", got, conns)

@@ -188,3 +188,18 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestParseUint(t *testing.T) {
+	for in, want := range map[string]uint64{
+		"0": 0, "007": 7, "9223372036854775808": 1 << 63, "18446744073709551615": math.MaxUint64, strings.Repeat("0", 40) + "5": 5,
+	} {
+		if got, ok := parseUint([]byte(in)); !ok || got != want {
+			t.Errorf("%s: got %d, %v; want %d", in, got, ok, want)
+		}
+	}
+	for _, in := range []string{"", "-1", "+1", " 1", "1 ", "1e3", "0x1", "1_0", "/", ":", "18446744073709551616", "18446744073709551620", "99999999999999999999", "184467440737095516150"} {
+		if got, ok := parseUint([]byte(in)); ok {
+			t.Errorf("%q was read as %d", in, got)
+		}
+	}
+}

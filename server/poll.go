@@ -1,8 +1,6 @@
 package server
 
 import (
-	"errors"
-	"os"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -17,7 +15,7 @@ const (
 
 // poll executes SEM.POLL, which fetches the results of the connection's ASYNC waits.
 func (c *conn) poll(call *call) {
-	if !c.in.empty() || c.gather() {
+	if c.stream.HasInput() || c.gather() {
 		// A poll waits only until more input arrives, and now there is more. Add the poll to the batch
 		// instead of executing the batch now. Clients send a poll with every write, and ending the batch at each
 		// poll would cost an extra round trip to the backend.
@@ -41,13 +39,9 @@ func (c *conn) awaitResult(timeout time.Duration) {
 	c.flush()
 
 	deadline := time.Now().Add(timeout)
-	for c.expectsResult() && c.in.empty() && c.readErr == nil && c.writeErr == nil {
-		err := c.readOrWake(deadline)
-		if errors.Is(err, os.ErrDeadlineExceeded) {
+	for c.expectsResult() && !c.stream.HasInput() {
+		if _, err := c.read(deadline); err != nil {
 			return
-		}
-		if err != nil && !errors.Is(err, errWoken) {
-			c.readErr = err
 		}
 	}
 }
@@ -66,12 +60,12 @@ func (c *conn) writeResults() int {
 	}
 
 	results, left := c.waits.fetch(maxPollResults)
-	c.out.arrayHeader(2)
-	c.out.integer(int64(left))
-	c.out.arrayHeader(len(results))
+	c.out.ArrayHeader(2)
+	c.out.Integer(int64(left))
+	c.out.ArrayHeader(len(results))
 	for _, w := range results {
-		c.out.arrayHeader(2)
-		c.out.bulk(w.call.tag)
+		c.out.ArrayHeader(2)
+		c.out.Bulk(w.call.tag)
 		c.writeResult(w)
 	}
 	return len(results)
@@ -83,7 +77,7 @@ func (c *conn) writeResult(w *wait) {
 	if reply.Err != nil {
 		// Send the error as a string. Some clients fail the whole reply if one element is an error, and would lose
 		// the grants in the other elements.
-		c.out.bulk(c.server.metrics.countError(backendError(reply.Err)).Error())
+		c.out.Bulk(c.server.metrics.countError(backendError(reply.Err)).Error())
 		return
 	}
 	if grant, ok := reply.Value.(*semaphore.Grant); ok {

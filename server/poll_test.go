@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"slices"
 	"strings"
@@ -216,7 +215,7 @@ func TestWaitsHangUpBeforeAGrantInTheBufferIsRevoked(t *testing.T) {
 
 		// The client disconnects between the encoding of the grant and the write.
 		c.writeResults()
-		c.readErr = io.EOF
+		c.stream.Abort()
 		c.flush()
 
 		if holders, waiters := r.fake.held("k"); holders != 0 || waiters != 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // writeReply adds the backend's reply to a call to the write buffer.
@@ -31,32 +32,32 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 		if _, ok := call.request.(semaphore.Acquire); ok {
 			c.writeNoPermit(call, reply.RetryAfter)
 		} else {
-			c.out.value(statusOK)
+			c.out.Value(stream.OK)
 		}
 	case *semaphore.Grant:
 		c.writeGrant(call, v, v.Lease)
 	case semaphore.Number:
 		if call.withReason {
-			c.out.value(array{int64(v), reply.LeaseReason.String()})
+			c.out.Value(stream.Array{int64(v), reply.LeaseReason.String()})
 		} else {
-			c.out.integer(int64(v))
+			c.out.Integer(int64(v))
 		}
 	case semaphore.Usage:
-		c.out.value(asArray(wire.Usage(v)))
+		c.out.Value(asArray(wire.Usage(v)))
 	case *semaphore.Info:
-		c.out.value(asMap(wire.NewSemaphore(v)))
+		c.out.Value(asMap(wire.NewSemaphore(v)))
 	case *semaphore.HolderPage:
 		c.writeHolders(call, matchingHolders(v, call.match))
 	case *semaphore.WaiterPage:
 		page := matchingWaiters(v, call.match)
 		c.writePageHeader(page.Next, len(page.Rows))
 		for _, r := range page.Rows {
-			c.out.value(asArray(wire.NewWaiter(r)))
+			c.out.Value(asArray(wire.NewWaiter(r)))
 		}
 	case *semaphore.GroupPage:
 		c.writePageHeader(v.Next, len(v.Rows))
 		for _, r := range v.Rows {
-			c.out.value(asArray(wire.NewGroup(r)))
+			c.out.Value(asArray(wire.NewGroup(r)))
 		}
 	case *semaphore.KeyPage:
 		c.writeKeys(v, call.match)
@@ -69,16 +70,16 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 // RETRYAFTER gets the retry delay instead, because other clients treat every reply except null as a grant.
 func (c *conn) writeNoPermit(call *call, retryAfter time.Duration) {
 	if call.withRetryAfter && retryAfter > 0 {
-		c.out.integer(wire.DelayMillis(retryAfter))
+		c.out.Integer(wire.DelayMillis(retryAfter))
 		return
 	}
-	c.out.nullArray()
+	c.out.NullArray()
 }
 
 // writeGrant encodes a grant with its remaining lease, and records its offsets so that flush can revoke it.
 func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
-	w := &c.out
-	start := len(w.buf)
+	w := c.out
+	start := w.Len()
 
 	elements := 5
 	if call.withSlots {
@@ -87,39 +88,39 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 	if call.withReason {
 		elements += 2
 	}
-	w.arrayHeader(elements)
-	w.bulk(g.Holder)
-	w.integer(g.Token)
-	w.integer(g.Slot())
-	w.integer(wire.LeaseMillis(lease))
-	w.integer(oneIf(g.Replayed))
+	w.ArrayHeader(elements)
+	w.Bulk(g.Holder)
+	w.Integer(g.Token)
+	w.Integer(g.Slot())
+	w.Integer(wire.LeaseMillis(lease))
+	w.Bool(g.Replayed)
 	if call.withSlots {
-		w.value(slotArray(g.Slots))
+		w.Value(slotArray(g.Slots))
 	}
 	if call.withReason {
-		w.bulk(g.Reason.String())
-		w.integer(wire.OperatorCapacity(g))
+		w.Bulk(g.Reason.String())
+		w.Integer(wire.OperatorCapacity(g))
 	}
 
 	if g.Revocable() {
 		unsent := newUnsentGrant(call, g)
 		unsent.start = start
-		unsent.end = len(w.buf)
-		unsent.resp3 = w.resp3
+		unsent.end = w.Len()
+		unsent.resp3 = w.RESP3()
 		c.unsent = append(c.unsent, unsent)
 	}
 }
 
-func slotArray(slots []semaphore.Range) array {
-	ranges := make(array, len(slots))
+func slotArray(slots []semaphore.Range) stream.Array {
+	ranges := make(stream.Array, len(slots))
 	for i, s := range slots {
-		ranges[i] = array{s.First, s.Last}
+		ranges[i] = stream.Array{s.First, s.Last}
 	}
 	return ranges
 }
 
 // writeError encodes and counts an error.
-func (c *conn) writeError(err error) { c.out.error(c.server.metrics.countError(err).Error()) }
+func (c *conn) writeError(err error) { c.out.Error(c.server.metrics.countError(err).Error()) }
 
 // backendError returns the error to send for an error of the backend. Backends give every error a code, so one
 // without a code comes from a bug. It becomes UNCERTAIN, because the request may have been applied.
@@ -131,8 +132,8 @@ func backendError(err error) error {
 }
 
 // asMap returns the names and values of a struct of package wire.
-func asMap(reply any) pairs {
-	var encoded pairs
+func asMap(reply any) stream.Map {
+	var encoded stream.Map
 	for _, f := range wire.Fields(reply) {
 		encoded = append(encoded, f.Name, f.Value)
 	}
@@ -140,8 +141,8 @@ func asMap(reply any) pairs {
 }
 
 // asArray returns only the values of a struct of package wire.
-func asArray(reply any) array {
-	var encoded array
+func asArray(reply any) stream.Array {
+	var encoded stream.Array
 	for _, f := range wire.Fields(reply) {
 		encoded = append(encoded, f.Value)
 	}
@@ -155,7 +156,7 @@ func (c *conn) writeHolders(call *call, page *semaphore.HolderPage) {
 		if call.withSlots {
 			row = append(row, slotArray(r.Slots))
 		}
-		c.out.value(row)
+		c.out.Value(row)
 	}
 }
 
@@ -210,13 +211,13 @@ func (c *conn) writeKeys(page *semaphore.KeyPage, match *glob.Glob) {
 	keys := c.visibleKeys(page, match)
 	c.writePageHeader(page.Next, len(keys))
 	for _, key := range keys {
-		c.out.bulk(key)
+		c.out.Bulk(key)
 	}
 }
 
 // writePageHeader starts a listing. The cursor is a string, because it can exceed a client's integer range.
 func (c *conn) writePageHeader(cursor uint64, rows int) {
-	c.out.arrayHeader(2)
-	c.out.bulk(strconv.FormatUint(cursor, 10))
-	c.out.arrayHeader(rows)
+	c.out.ArrayHeader(2)
+	c.out.Bulk(strconv.FormatUint(cursor, 10))
+	c.out.ArrayHeader(rows)
 }

@@ -38,9 +38,9 @@ func TestWriteReply(t *testing.T) {
 			"*2\r\n$20\r\n18446744073709551615\r\n*1\r\n$3\r\n\x00\r\n\r\n"},
 	} {
 		conn := newTestConn()
-		conn.writeReply(&c.call, c.reply)
-		if string(conn.out.buf) != c.want {
-			t.Errorf("%s:\ngot  %q\nwant %q", c.name, conn.out.buf, c.want)
+		got := conn.out.Aside(func() { conn.writeReply(&c.call, c.reply) })
+		if string(got) != c.want {
+			t.Errorf("%s:\ngot  %q\nwant %q", c.name, got, c.want)
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // Backoff after Accept fails, for example because the process is out of file descriptors.
@@ -30,19 +31,18 @@ const (
 
 // Server serves a backend over the Redis protocol. It is safe for concurrent use.
 type Server struct {
-	backend      semaphore.Backend
-	cfg          Config
-	metrics      *Metrics
-	commands     *commandTable
-	users        *Users
-	started      time.Time
-	runID        string
-	pollInterval time.Duration // disconnectPollInterval, except in tests
-	backupTime   time.Duration // maxBackupTime, except in tests
+	backend    semaphore.Backend
+	cfg        Config
+	metrics    *Metrics
+	commands   *commandTable
+	users      *Users
+	started    time.Time
+	runID      string
+	backupTime time.Duration // maxBackupTime, except in tests
 
 	templates         atomic.Pointer[templateIndex] // never nil
 	lastConnID        atomic.Uint64
-	pool              bufferPool
+	streams           stream.Port
 	buffers           *budget.Budget
 	rowsInProgress    *weighted.Weighted // see maxRowsInProgress
 	backupsInProgress *weighted.Weighted // see maxBackups
@@ -75,7 +75,7 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		users:             cfg.Users,
 		started:           time.Now(),
 		runID:             rand.Text(),
-		pollInterval:      disconnectPollInterval,
+		streams:           stream.Port{RequestTimeout: cfg.HandshakeTimeout, IdleTimeout: cfg.IdleTimeout},
 		backupTime:        maxBackupTime,
 		buffers:           cfg.Buffers,
 		rowsInProgress:    weighted.NewWeighted(maxRowsInProgress),
@@ -209,7 +209,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 
 	// Interrupt the reads. Each connection then notices the shutdown, and closes itself.
 	for _, c := range s.allConns() {
-		c.socket.SetReadDeadline(longAgo())
+		c.wake()
 	}
 
 	done := make(chan struct{})

@@ -52,7 +52,7 @@ func (c *conn) logIn(credentials *Credentials) error {
 	if credentials != nil {
 		return c.authenticate(credentials.User, credentials.Password)
 	}
-	if c.in.unauthenticated {
+	if !c.loggedIn() {
 		return errNoAuth
 	}
 	return nil
@@ -208,7 +208,7 @@ func toArgs(words []string) [][]byte {
 func (s *Session) sleep(ctx context.Context) (connected bool) {
 	c := s.c
 	select {
-	case <-c.waker.woken:
+	case <-c.woken:
 	case <-c.server.running.Done():
 	case <-c.users.replaced:
 	case <-ctx.Done():

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"io"
 	"testing"
 
 	"github.com/semserver/semserver/internal/socket"
@@ -15,7 +14,7 @@ func TestSessionOfDisconnectedClientDoesNotWait(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	session.c.readErr = io.EOF
+	session.c.socket.Abort()
 	replies := session.Do(t.Context(), []string{"SEM.ACQUIRE", "k", "CAPACITY", "1", "WAIT", "60000"})
 
 	if replies[0].Err == nil || len(backend.batchSizes()) > 0 {

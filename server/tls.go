@@ -89,10 +89,8 @@ func (s *Server) rejectTLS(c *conn, reason error) {
 // rejectPlaintext answers every command with errTLSRequired. One error would not be enough, because some client
 // libraries ignore the replies to their first commands.
 func (c *conn) rejectPlaintext() {
-	c.in.unauthenticated = true
-
-	for !c.closing && c.writeErr == nil {
-		args, parseErr := c.in.readCommand()
+	for !c.closing && c.stream.CanWrite() {
+		args, parseErr := c.stream.Next(false)
 		if args == nil && parseErr == nil {
 			if err := c.readUntil(c.created.Add(plaintextTimeout)); err != nil {
 				return

@@ -156,7 +156,7 @@ func (s *Server) usersReloaded(caller *conn) {
 			c.socket.Abort()
 			closed++
 		}
-		c.waker.wake()
+		c.wake()
 	}
 	s.cfg.Logger.Info("users reloaded", "file", s.users.path, "users", users.Len(), "connections_closed", closed)
 }

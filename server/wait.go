@@ -54,7 +54,7 @@ func (c *conn) blockOn(w *wait) {
 	c.flush() // earlier replies must not wait for this one
 	c.releaseBuffers()
 
-	reply := c.awaitReply(w, c.blocked.Load().unblock, c.readAhead)
+	reply := c.awaitReply(w, c.blocked.Load().unblock, c.watch)
 	c.blocked.Store(nil) // first, so that a client that has its reply is never listed as blocked
 
 	c.writeReply(&w.call, reply)
@@ -71,7 +71,7 @@ func (c *conn) awaitReply(w *wait, unblock <-chan error, sleep func() (connected
 		switch {
 		case w.leaving:
 			// Wait for the backend to confirm. It may have granted the permits before the request left the queue.
-			<-c.waker.woken
+			<-c.woken
 		case len(unblock) > 0:
 			reason := <-unblock
 			w.leave(w.backend.Cancel, reason)
@@ -95,7 +95,7 @@ func (c *conn) unblock(reason error) bool {
 	}
 	select {
 	case blocked.unblock <- reason:
-		c.waker.wake()
+		c.wake()
 		return true
 	default:
 		return false
@@ -134,7 +134,7 @@ func (c *conn) discardWaits() {
 		if left == 0 {
 			break
 		}
-		<-c.waker.woken
+		<-c.woken
 	}
 
 	for _, w := range ended {

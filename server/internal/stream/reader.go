@@ -1,9 +1,24 @@
-package server
+package stream
 
 import (
 	"bytes"
 	"io"
 	"math"
+	"strconv"
+)
+
+// MaxCommandBytes limits the size of a command.
+const MaxCommandBytes = 1 << 20
+
+// The other limits of a command. All are checked before memory is allocated.
+const (
+	maxArgs        = 128
+	maxInlineBytes = 64 << 10
+
+	// Before the login, a command must fit into one pooled buffer. The longest SEM.ACQUIRE still fits, so
+	// a client that forgot its password gets NOAUTH rather than a protocol error.
+	maxUnauthenticatedArgs  = 32
+	maxUnauthenticatedBytes = 7 << 10
 )
 
 // maxHeaderBytes limits a line such as "$5\r\n".
@@ -142,7 +157,8 @@ func (r *reader) readBulkHeader() (complete bool, err error) {
 		return false, nil
 	}
 	if r.buf[r.pos] != '$' {
-		return false, protocolError("expected '$', got '" + escape(string(r.buf[r.pos:r.pos+1])) + "'")
+		quoted := strconv.Quote(string(r.buf[r.pos : r.pos+1]))
+		return false, protocolError("expected '$', got '" + quoted[1:len(quoted)-1] + "'")
 	}
 	n, ok, err := r.readLength("invalid bulk length", "too big bulk count string")
 	if !ok {
@@ -151,7 +167,7 @@ func (r *reader) readBulkHeader() (complete bool, err error) {
 
 	// The limits apply to the whole command. Compare n with the remaining room, because soFar+n could overflow.
 	soFar := int64(r.pos - r.start)
-	if n < 0 || n > maxCommandBytes-soFar {
+	if n < 0 || n > MaxCommandBytes-soFar {
 		return false, protocolError("invalid bulk length")
 	}
 	if r.unauthenticated && n > maxUnauthenticatedBytes-soFar {
@@ -232,32 +248,32 @@ func (r *reader) release() {
 
 // shrink releases a buffer that has grown for a large command.
 func (r *reader) shrink() {
-	if cap(r.buf) > bufferSize {
+	if cap(r.buf) > BufferSize {
 		r.release()
 	}
 }
 
-// parseUint parses decimal digits. It is on the hot path, where strconv would need a string.
-func parseUint(b []byte) (n uint64, ok bool) {
-	for _, c := range b {
+// parseInt parses decimal digits with an optional minus sign. It is on the hot path, where strconv would need a string.
+func parseInt(b []byte) (n int64, ok bool) {
+	digits, negative := bytes.CutPrefix(b, []byte("-"))
+	if len(digits) == 0 {
+		return 0, false
+	}
+
+	// Count downward, because there is one more negative number than there are positive ones.
+	for _, c := range digits {
 		if c < '0' || c > '9' {
 			return 0, false
 		}
-		digit := uint64(c - '0')
-		if n > math.MaxUint64/10 || 10*n > math.MaxUint64-digit {
+		digit := int64(c - '0')
+		if n < math.MinInt64/10 || 10*n < math.MinInt64+digit {
 			return 0, false // overflow
 		}
-		n = 10*n + digit
+		n = 10*n - digit
 	}
-	return n, len(b) > 0
-}
 
-// parseInt is like parseUint, but allows a minus sign.
-func parseInt(b []byte) (int64, bool) {
-	if len(b) > 0 && b[0] == '-' {
-		n, ok := parseUint(b[1:])
-		return -int64(n), ok && n <= -math.MinInt64
+	if negative {
+		return n, true
 	}
-	n, ok := parseUint(b)
-	return int64(n), ok && n <= math.MaxInt64
+	return -n, n != math.MinInt64
 }

@@ -1,14 +1,15 @@
-package server
+package stream
 
 import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // chunkedReader returns its data in chunks, whose lengths cycle through sizes.
@@ -125,58 +126,43 @@ func TestReaderIsStricterBeforeAuthentication(t *testing.T) {
 func TestReaderTakesLinearTime(t *testing.T) {
 	// One command of many arguments, and a long inline command, byte by byte: quadratic work would
 	// take minutes.
-	big := request(append([]string{"ECHO"}, slices.Repeat([]string{strings.Repeat("y", 9000)}, 100)...)...)
+	big := encode(append([]string{"ECHO"}, slices.Repeat([]string{strings.Repeat("y", 9000)}, 100)...)...)
 	inline := strings.Repeat("z", 60<<10) + "\n"
 	started := time.Now()
 	got, err := readCommands(newReader(false), &chunkedReader{data: big + inline, sizes: []byte{0}})
 	if len(got) != 2 || err != io.EOF {
 		t.Errorf("got %d commands and %v, want 2 and EOF", len(got), err)
 	}
-	if took := time.Since(started); took > testTimeout {
+	if took := time.Since(started); took > testutil.Timeout {
 		t.Errorf("took %v", took)
 	}
 }
 
 func TestReaderKeepsNoLargeBuffer(t *testing.T) {
 	r := newReader(false)
-	large := request("ECHO", strings.Repeat("x", 1<<19))
+	large := encode("ECHO", strings.Repeat("x", 1<<19))
 	// Five bytes of the next command are always outstanding.
 	data := strings.Repeat(large, 40) + "*1\r\n$4\r\nPING\r\n"
 	if _, err := readCommands(r, &chunkedReader{data: data}); err != io.EOF {
 		t.Fatal(err)
 	}
-	if got := cap(r.buf); got > bufferSize {
-		t.Errorf("buffer of %d bytes after the last large command, want at most %d", got, bufferSize)
+	if got := cap(r.buf); got > BufferSize {
+		t.Errorf("buffer of %d bytes after the last large command, want at most %d", got, BufferSize)
 	}
 }
 
 func TestAnnouncedLengthCostsNoMemory(t *testing.T) {
 	r := newReader(false)
 	readCommands(r, &chunkedReader{data: "*128\r\n$1000000\r\nx"})
-	if got := cap(r.buf); got > bufferSize {
-		t.Errorf("buffer of %d bytes, want at most %d", got, bufferSize)
-	}
-}
-
-func TestParseUint(t *testing.T) {
-	for in, want := range map[string]uint64{
-		"0": 0, "007": 7, "9223372036854775808": 1 << 63, "18446744073709551615": math.MaxUint64, strings.Repeat("0", 40) + "5": 5,
-	} {
-		if got, ok := parseUint([]byte(in)); !ok || got != want {
-			t.Errorf("%s: got %d, %v; want %d", in, got, ok, want)
-		}
-	}
-	for _, in := range []string{"", "-1", "+1", " 1", "1 ", "1e3", "0x1", "1_0", "/", ":", "18446744073709551616", "18446744073709551620", "99999999999999999999", "184467440737095516150"} {
-		if got, ok := parseUint([]byte(in)); ok {
-			t.Errorf("%q was read as %d", in, got)
-		}
+	if got := cap(r.buf); got > BufferSize {
+		t.Errorf("buffer of %d bytes, want at most %d", got, BufferSize)
 	}
 }
 
 func FuzzReader(f *testing.F) {
 	for _, h := range malformedInputs {
 		f.Add([]byte(h), []byte{0, 3, 17}, false)
-		f.Add([]byte(request("SEM.ACQUIRE", "k", "WAIT", "5")+h), []byte{1}, true)
+		f.Add([]byte(encode("SEM.ACQUIRE", "k", "WAIT", "5")+h), []byte{1}, true)
 	}
 	f.Fuzz(func(t *testing.T, data, sizes []byte, unauthenticated bool) {
 		whole, wholeErr := readCommands(newReader(unauthenticated), &chunkedReader{data: string(data)})
@@ -189,8 +175,18 @@ func FuzzReader(f *testing.F) {
 		if splitErr != io.EOF && !errors.As(splitErr, &protoErr) {
 			t.Errorf("ended with %v", splitErr)
 		}
-		if limit := 2*len(data) + 2*bufferSize; cap(r.buf) > limit {
+		if limit := 2*len(data) + 2*BufferSize; cap(r.buf) > limit {
 			t.Errorf("%d bytes of buffer for %d bytes of input", cap(r.buf), len(data))
 		}
 	})
+}
+
+// encode returns a command as a client sends it.
+func encode(words ...string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "*%d\r\n", len(words))
+	for _, w := range words {
+		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
+	}
+	return b.String()
 }

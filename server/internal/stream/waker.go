@@ -1,12 +1,15 @@
-package server
+package stream
 
 import (
 	"net"
 	"sync"
+	"time"
 )
 
-// waker lets other goroutines wake a connection's goroutine, whether it is blocked in a read from the socket or on
-// the woken channel. A wake-up carries no information: the goroutine checks everything that may have changed.
+// waker lets other goroutines wake a stream's goroutine, whether it is blocked in a read from the socket or on
+// the woken channel. It interrupts a read by moving the deadline into the past.
+//
+// A wake-up carries no information: the goroutine checks everything that may have changed.
 type waker struct {
 	socket net.Conn
 	woken  chan struct{} // capacity 1; holds a wake-up until the goroutine takes it
@@ -52,3 +55,6 @@ func (w *waker) endRead() (woken bool) {
 		return false
 	}
 }
+
+// longAgo returns a deadline that interrupts a blocked read.
+func longAgo() time.Time { return time.Unix(1, 0) }
