@@ -201,7 +201,7 @@ func (ws *waits) onReply(tag string, reply any) {
 	if w == nil {
 		return // a faulty server has sent the result before the reply
 	}
-	if reply != resp.Simple("WAITING") {
+	if _, queued := reply.(resp.Simple); !queued { // the only status is "WAITING ms"
 		ws.settle(w, reply)
 		return
 	}

@@ -119,7 +119,7 @@ func TestWaiterLeavesServerWithoutLeader(t *testing.T) {
 	acquire(t, f.direct)
 	isolated := testutil.Serve(t, func(args []string) string {
 		if args[0] == "SEM.ACQUIRE" {
-			return "+WAITING\r\n"
+			return "+WAITING 3600000\r\n"
 		}
 		time.Sleep(10 * time.Millisecond)
 		return "*2\r\n:1\r\n*0\r\n"
@@ -237,7 +237,7 @@ func TestResultBeforeItsReplyIsTolerated(t *testing.T) {
 		server.received()
 
 		ws.onPoll([]any{int64(0), []any{[]any{"1", nil}}})
-		server.reply("+WAITING\r\n")
+		server.reply("+WAITING 1000\r\n")
 
 		wantEqual(t, "unanswered", ws.unanswered, 0)
 	})

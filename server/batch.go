@@ -2,6 +2,7 @@ package server
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -115,7 +116,8 @@ func (c *conn) answer(call *call, reply semaphore.Reply) {
 
 	// The status is WAITING rather than QUEUED, because the Java client Lettuce treats QUEUED as the reply to a
 	// command inside MULTI.
-	c.out.Value(stream.Status("WAITING"))
+	limit := call.request.(semaphore.Acquire).Wait
+	c.out.Value(stream.Status("WAITING " + strconv.FormatInt(limit.Milliseconds(), 10)))
 }
 
 // callBackend passes the requests of calls to do, and returns a reply for each call that has a request.

@@ -143,6 +143,6 @@ func TestUnfetchedResultsPreventNewWaits(t *testing.T) {
 
 		c.raw(wait).want("-QUEUEFULL this connection has too many unfetched results; send SEM.POLL\r\n")
 		c.do("SEM.POLL 0")
-		c.raw(wait).want("+WAITING\r\n")
+		c.raw(wait).want("+WAITING 1\r\n")
 	})
 }

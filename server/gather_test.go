@@ -77,7 +77,7 @@ func TestShutdownDuringTheDelay(t *testing.T) {
 		var shutdown sync.WaitGroup
 		defer shutdown.Wait()
 		shutdown.Go(func() { r.Shutdown(t.Context()) })
-		c.want("+WAITING\r\n")
+		c.want("+WAITING 1000\r\n")
 	})
 }
 
@@ -192,7 +192,7 @@ func TestReloadDuringTheDelayEndsAForbiddenWait(t *testing.T) {
 
 		writeFile(t, path, "user default on nopass ~other +@all")
 		r.ReloadUsers()
-		c.want("+WAITING\r\n")
+		c.want("+WAITING 1000\r\n")
 		synctest.Wait()
 		if _, waiters := r.fake.held("k"); waiters != 0 {
 			t.Errorf("got %d waiters, want none", waiters)

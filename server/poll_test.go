@@ -15,7 +15,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-const waitingReply = "+WAITING\r\n"
+const waitingReply = "+WAITING 60000\r\n"
 
 // asyncAcquire encodes a request for semaphore k whose tag is its holder.
 func asyncAcquire(holder string) string {
@@ -108,7 +108,7 @@ func TestResultInterruptsPollOnSocket(t *testing.T) {
 func TestResultsAreInOrderWithErrorsAsStrings(t *testing.T) {
 	heldInBubble(t, func(t *testing.T, r *testServer, a *client) {
 		c := r.pipe(t).enqueue("b")
-		c.send("SEM.ACQUIRE k HOLDER late WAIT 100 ASYNC late").want("+WAITING\r\n")
+		c.send("SEM.ACQUIRE k HOLDER late WAIT 100 ASYNC late").want("+WAITING 100\r\n")
 		c.enqueue("failed")
 
 		time.Sleep(time.Second)
@@ -133,7 +133,7 @@ func TestPollReturnsAtMostAThousandResults(t *testing.T) {
 	heldInBubble(t, func(t *testing.T, r *testServer, _ *client) {
 		c := r.pipe(t)
 		for i := range maxPollResults + 1 {
-			c.send(fmt.Sprint("SEM.ACQUIRE k WAIT 100 ASYNC ", i)).want("+WAITING\r\n")
+			c.send(fmt.Sprint("SEM.ACQUIRE k WAIT 100 ASYNC ", i)).want("+WAITING 100\r\n")
 		}
 		time.Sleep(time.Second)
 		for _, want := range []string{"*2\r\n:1\r\n*1000\r\n", "*2\r\n:0\r\n*1\r\n"} {
@@ -147,7 +147,7 @@ func TestPollReturnsAtMostAThousandResults(t *testing.T) {
 func TestMaxWaitDoesNotLimitAsyncWaits(t *testing.T) {
 	heldInBubble(t, func(t *testing.T, r *testServer, _ *client) {
 		c := r.pipe(t)
-		c.send("SEM.ACQUIRE k WAIT 86400000 ASYNC 1").want(waitingReply)
+		c.send("SEM.ACQUIRE k WAIT 86400000 ASYNC 1").want("+WAITING 86400000\r\n")
 
 		time.Sleep(2 * r.cfg.MaxWait)
 

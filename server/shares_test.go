@@ -48,8 +48,8 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *testServer) {
 		r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
 		app := r.pipe(t).send("AUTH app sesame").want("+OK\r\n")
-		app.send(wait).want("+WAITING\r\n")
-		app.send(wait).want("+WAITING\r\n")
+		app.send(wait).want("+WAITING 1000\r\n")
+		app.send(wait).want("+WAITING 1000\r\n")
 		app.send(wait).want("-" + full + "\r\n")
 
 		// A request that finds a free permit needs no place in the queue.
@@ -63,8 +63,8 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 
 		r.fake.endLastWait("k", semaphore.Reply{})
 		app.do("SEM.POLL 0")
-		app.send(wait).want("+WAITING\r\n")
-		r.pipe(t).send(wait).want("+WAITING\r\n")
+		app.send(wait).want("+WAITING 1000\r\n")
+		r.pipe(t).send(wait).want("+WAITING 1000\r\n")
 	}, users, withSmallLimits)
 }
 
@@ -74,7 +74,7 @@ func TestTheOnlyUserHasNoShare(t *testing.T) {
 		r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
 		for range 10 {
 			c := r.pipe(t).send("AUTH app sesame").want("+OK\r\n")
-			c.send("SEM.ACQUIRE k WAIT 1000 ASYNC tag").want("+WAITING\r\n")
+			c.send("SEM.ACQUIRE k WAIT 1000 ASYNC tag").want("+WAITING 1000\r\n")
 		}
 	}, users, withSmallLimits)
 }

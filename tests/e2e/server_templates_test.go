@@ -94,7 +94,7 @@ func wantTemplateWithoutTheLibrary(t *testing.T, n *testserver.Node) {
 	noError(t, raw.CheckUsage("llm-multi", 1, 4, 0))
 
 	raw.Acquire("llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "1")
-	raw.Want("WAITING", "SEM.ACQUIRE", "llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "2")
+	raw.Want("WAITING 600000", "SEM.ACQUIRE", "llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "2")
 
 	for range 2 {
 		url := "http://" + n.HTTP + "/v1/semaphores/llm-http/acquire"

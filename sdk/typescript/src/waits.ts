@@ -139,7 +139,8 @@ export class Waits {
       this.#unansweredAcquires--;
       if (this.#queue.size > 0) this.#failover.requestWrite();
 
-      if (reply === "WAITING") this.#onWaiting();
+      // The only status is "WAITING ms".
+      if (typeof reply === "string") this.#onWaiting();
       else this.#onResult(connection, tag, reply);
     });
   }

@@ -101,7 +101,7 @@ class Waits:
 
     def _on_acquire_reply(self, connection: Connection, tag: str, reply: Any) -> None:
         self._unanswered_acquires -= 1
-        if isinstance(reply, str):  # the only status is WAITING
+        if isinstance(reply, str):  # the only status is "WAITING ms"
             self._unfetched += 1
             self._sent[tag].failing_since = None
         else:
