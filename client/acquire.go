@@ -193,7 +193,7 @@ func (a *acquisition) run(ctx context.Context) (grant, error) {
 		// The grant ended before it could be used, so queue again if there is time left.
 		a.ownToken = 0
 		if a.client.now() >= a.deadline {
-			return grant{}, &NoPermitError{Name: a.name, Reason: ErrNoPermit}
+			return grant{}, a.noPermit(ErrNoPermit)
 		}
 	}
 }
@@ -253,9 +253,11 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 		return grant{}, a.explain(reply)
 	}
 	if isRefusal(o.reply) {
-		ms, _ := o.reply.(int64)
-		retryAfter := time.Duration(ms) * time.Millisecond
-		return grant{}, &NoPermitError{Name: a.name, RetryAfter: retryAfter, Reason: ErrNoPermit}
+		refusal := a.noPermit(ErrNoPermit)
+		if err := decode(o.reply, tuple{&refusal.RetryAfter, &refusal.WaitReason}); err != nil {
+			return grant{}, err
+		}
+		return grant{}, refusal
 	}
 
 	g := grant{lease: lease{start: a.sentAt}, queued: o.queued}
@@ -283,20 +285,25 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 	return g, nil
 }
 
-// isRefusal reports whether a reply means "no permit". Such a reply is null, or the number of milliseconds until
-// a retry can succeed.
+// isRefusal reports whether a reply means "no permit". Such a reply is [retry_after_ms, wait_reason], and a grant
+// is longer.
 func isRefusal(reply any) bool {
-	_, isDelay := reply.(int64)
-	return reply == nil || isDelay
+	fields, _ := reply.([]any)
+	return len(fields) == 2
+}
+
+// noPermit returns an error that names no limit.
+func (a *acquisition) noPermit(reason error) *NoPermitError {
+	return &NoPermitError{Name: a.name, WaitReason: WaitNone, Reason: reason}
 }
 
 // explain converts an error reply to the error that Acquire documents for it.
 func (a *acquisition) explain(reply *Error) error {
 	switch {
 	case errors.Is(reply, errQueueFull):
-		return &NoPermitError{Name: a.name, Reason: fmt.Errorf("%w: %w", ErrQueueFull, reply)}
+		return a.noPermit(fmt.Errorf("%w: %w", ErrQueueFull, reply))
 	case errors.Is(reply, ErrUnblocked):
-		return &NoPermitError{Name: a.name, Reason: fmt.Errorf("%w: %w", ErrNoPermit, reply)}
+		return a.noPermit(fmt.Errorf("%w: %w", ErrNoPermit, reply))
 	case errors.Is(reply, ErrInUse):
 		return ErrHolderInUse
 	case errors.Is(reply, ErrSuperseded) && a.exclusive:

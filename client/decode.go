@@ -57,6 +57,8 @@ func assign(reply, dest any) (ok bool) {
 	case *string:
 		*d, ok = reply.(string)
 		return ok
+	case *WaitReason:
+		return assign(reply, (*string)(d))
 	case *LeaseReason:
 		return assign(reply, (*string)(d))
 	case *int64:
@@ -138,17 +140,15 @@ func (w *WaiterInfo) assign(array []any) bool {
 }
 
 func (g *GroupInfo) assign(array []any) bool {
-	var reason string
 	var rate, budget Rate
 	ok := assign(array, tuple{
 		&g.Group, &g.InUse, &g.Waiters, &g.Limit, &g.Weight,
-		&reason, &g.Paused, &g.NextStart,
+		&g.WaitReason, &g.Paused, &g.NextStart,
 		&rate.Amount, &rate.Period, &rate.Burst,
 		&budget.Amount, &budget.Period, &budget.Burst, &g.BudgetAvailable,
 		&g.OwnLimit,
 	})
 
-	g.WaitReason = WaitReason(reason)
 	g.Rate = rateIfSet(rate)
 	g.Budget = rateIfSet(budget)
 	return ok

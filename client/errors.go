@@ -120,18 +120,25 @@ func mayBeApplied(err error) bool {
 // NoPermitError reports that a request ended without a permit. It matches ErrNoPermit.
 type NoPermitError struct {
 	Name string // the semaphore's name
+	// WaitReason is the limit that was in the way when the request ended. It is WaitNone if the server has named none,
+	// as with ErrQueueFull.
+	WaitReason WaitReason
 	// RetryAfter is how long a pause, a rate or a budget still prevents a grant. Others may be served first after that.
 	// It is 0 if the server does not know when a retry can succeed.
 	RetryAfter time.Duration
 	Reason     error // is or wraps ErrNoPermit or ErrQueueFull
 }
 
-// Error returns the reason and, if it is known, the time until a retry.
+// Error returns Reason and, if they are known, the limit and the time until a retry.
 func (e *NoPermitError) Error() string {
-	if e.RetryAfter > 0 {
-		return fmt.Sprintf("%v; retry in %v", e.Reason, e.RetryAfter)
+	text := e.Reason.Error()
+	if e.WaitReason != WaitNone && e.WaitReason != "" {
+		text += "; reason: " + string(e.WaitReason)
 	}
-	return e.Reason.Error()
+	if e.RetryAfter > 0 {
+		text += "; retry in " + e.RetryAfter.String()
+	}
+	return text
 }
 
 // Unwrap returns the reason.

@@ -47,12 +47,12 @@ const (
 	CapacityFromClients  CapacitySource = "clients"  // the option Capacity
 )
 
-// WaitReason says which limit keeps requests in the queue. A newer server may report others than those below.
+// WaitReason says which limit keeps a request from being granted. A newer server may report others than those below.
 type WaitReason string
 
 // The reasons for waiting.
 const (
-	WaitNone       WaitReason = "none" // there are no waiters
+	WaitNone       WaitReason = "none" // there are no waiters, or no limit is known
 	WaitCapacity   WaitReason = "capacity"
 	WaitGroupLimit WaitReason = "group_limit"
 	WaitRate       WaitReason = "rate"

@@ -229,7 +229,7 @@ func (r *request) validate() error {
 func (r *request) args(wait time.Duration, tag string) []any {
 	args := make([]any, 0, 16) // enough for most requests
 	args = append(args, "SEM.ACQUIRE", r.name, "HOLDER", r.holder)
-	args = append(args, "RETRYAFTER") // makes a refusal say when a retry can succeed, if the server knows
+	args = append(args, "RETRYAFTER") // makes a refusal say why, and when a retry can succeed
 	args = append(args, "REASON")     // makes a grant say why its lease is short
 	args = r.appendOwner(args)
 	args = appendLease(args, r.lease)

@@ -74,7 +74,7 @@ func TestWaitBehindWindowIsWithdrawnWithoutSending(t *testing.T) {
 	answer := make(chan struct{})
 	s := testutil.Serve(t, func([]string) string {
 		<-answer
-		return "*-1\r\n"
+		return "*2\r\n:0\r\n+capacity\r\n"
 	})
 	c := connect(t, s.Addr())
 	all := enqueue(t, c, window+2)

@@ -131,7 +131,7 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 
 	s.mutable(sem).counters.refused++
 	s.stats.Refused++
-	return s.noPermit(sem, req.Group)
+	return s.noPermit(sem, demandOf(req), s.now)
 }
 
 // grantNow grants without queueing. absent may be nil.
@@ -322,7 +322,7 @@ func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) sema
 			"this holder is waiting for %d permits, not %d", w.permits, req.Permits))
 	}
 	if req.Wait <= 0 {
-		return s.noPermit(sem, req.Group) // the earlier request keeps waiting
+		return s.noPermit(sem, demandOf(req), s.now) // the earlier request keeps waiting
 	}
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)

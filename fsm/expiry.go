@@ -207,7 +207,7 @@ func (s *State) endWait(sem *semState, w *waiter) {
 	}
 	s.mutable(sem).counters.waitTimeouts++
 	s.stats.TimedOut++
-	s.notify(w, s.noPermit(sem, w.group()))
+	s.notify(w, s.noPermit(sem, w.demand(), w.deadline()))
 }
 
 func (q quarantined) before(other quarantined) bool {

@@ -197,9 +197,12 @@ func wantNumber(t *testing.T, replies []semaphore.Reply, want semaphore.Number) 
 	}
 }
 
+// refusedForCapacity is the reply to an Acquire for which too few permits are free.
+var refusedForCapacity = semaphore.Reply{WaitReason: semaphore.WaitCapacity}
+
 func wantNil(t *testing.T, replies []semaphore.Reply) {
 	t.Helper()
-	if len(replies) != 1 || replies[0] != (semaphore.Reply{}) {
+	if len(replies) != 1 || (replies[0] != semaphore.Reply{} && replies[0] != refusedForCapacity) {
 		t.Fatalf("got %+v, want nil", replies)
 	}
 }
@@ -257,7 +260,8 @@ func sameReply(a, b semaphore.Reply) bool {
 	if a.Err != nil || b.Err != nil {
 		return a.Value == nil && b.Value == nil && errors.Is(a.Err, b.Err)
 	}
-	return a.RetryAfter == b.RetryAfter && a.LeaseReason == b.LeaseReason && reflect.DeepEqual(a.Value, b.Value)
+	return a.RetryAfter == b.RetryAfter && a.WaitReason == b.WaitReason && a.LeaseReason == b.LeaseReason &&
+		reflect.DeepEqual(a.Value, b.Value)
 }
 
 func sameEvents(a, b []Event) bool {

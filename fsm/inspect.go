@@ -78,7 +78,8 @@ func (s *State) info(sem *semState) *semaphore.Info {
 		info.Waiters = int64(sem.waiters.len())
 		info.LostNodeWaiters = int64(sem.waiters.disconnected)
 		info.OldestWait = s.oldestWait(sem)
-		info.WaitReason = s.waitReason(sem, sem.frontWaiter())
+		front := sem.frontWaiter()
+		info.WaitReason = sem.waitReason(front.demand(), s.now)
 	}
 
 	sc := rec.scheduler
@@ -248,7 +249,7 @@ func (s *State) listGroups(sem *semState, req semaphore.Groups) *semaphore.Group
 			BudgetAvailable: g.throttle.budget.level(s.now),
 		}
 		if w := g.head(); w != nil {
-			row.WaitReason = s.waitReason(sem, w)
+			row.WaitReason = sem.waitReason(w.demand(), s.now)
 		}
 		page.Rows = append(page.Rows, row)
 	})

@@ -111,7 +111,7 @@ func (s *State) resume(req *Resume) semaphore.Reply {
 
 	// The holder neither holds nor waits, so its wait or its grant has ended while the node was lost.
 	if req.Wait <= 0 {
-		return s.noPermit(sem, req.Group)
+		return s.noPermit(sem, demandOf(&req.Acquire), s.now)
 	}
 	if !req.GeneratedHolder {
 		// The client knows the holder ID, so it may have canceled or released through another node. Queueing the

@@ -143,8 +143,11 @@ func (m *model) queueFull(s *modelSem, q semaphore.Acquire) bool {
 
 func (m *model) until(t int64) time.Duration { return m.remaining(max(t, m.now)) }
 
-func (m *model) noPermit(s *modelSem, group string) semaphore.Reply {
-	return semaphore.Reply{RetryAfter: m.until(max(s.throttle.ready(), s.group(group).throttle.ready()))}
+func (m *model) noPermit(s *modelSem, d demand, at int64) semaphore.Reply {
+	return semaphore.Reply{
+		RetryAfter: m.until(max(s.throttle.ready(), s.group(d.group).throttle.ready())),
+		WaitReason: s.waitReason(d, at),
+	}
 }
 
 func (m *model) pause(s *modelSem, q semaphore.Pause) semaphore.Reply {

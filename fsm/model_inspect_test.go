@@ -100,7 +100,8 @@ func (m *model) info(s *modelSem) *semaphore.Info {
 	info.Groups, info.Paused, info.NextStart = int64(len(s.rows())), m.until(s.throttle.pausedUntil), m.until(s.throttle.ready())
 	info.BudgetAvailable = s.throttle.budget.level(Time(m.now))
 	if len(s.queue) > 0 {
-		info.WaitReason = m.waitReason(s, cmp.Or(s.next(s.round), s.queue[0]))
+		front := cmp.Or(s.next(s.round), s.queue[0])
+		info.WaitReason = s.waitReason(front.demand(), m.now)
 	}
 	for _, w := range s.queue {
 		info.OldestWait = max(info.OldestWait, time.Duration(m.now-w.enqueued)*time.Microsecond)

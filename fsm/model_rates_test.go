@@ -185,21 +185,30 @@ func (m *model) throttleDeadlines(s *modelSem, take func(when int64, what func()
 	return found
 }
 
-func (m *model) waitReason(s *modelSem, w *modelWaiter) semaphore.WaitReason {
-	own, row := &s.group(w.group).throttle, s.row(w.group)
+func (w *modelWaiter) demand() demand {
+	return demand{group: w.group, permits: w.permits, capacity: w.capacity}
+}
+
+func (s *modelSem) waitReason(d demand, at int64) semaphore.WaitReason {
+	own, row, queue := &s.group(d.group).throttle, s.row(d.group), s.queueOf(d.group)
+	exceedsLimit := func(permits int64) bool { return row.Limit >= 0 && row.InUse+permits > row.Limit }
 	rate := int64(max(s.throttle.rate.readyAt(), own.rate.readyAt()))
 	budget := int64(max(s.throttle.budget.readyAt(), own.budget.readyAt()))
 	switch {
-	case s.throttle.pausedUntil > m.now || own.pausedUntil > m.now:
+	case s.throttle.pausedUntil > at || own.pausedUntil > at:
 		return semaphore.WaitPause
-	case row.Limit >= 0 && row.InUse+w.permits > row.Limit:
+	case exceedsLimit(d.permits):
 		return semaphore.WaitGroupLimit
-	case w.permits > s.room(w.capacity) || max(rate, budget) <= m.now:
+	case d.permits > s.room(d.capacity):
 		return semaphore.WaitCapacity
-	case budget > rate:
+	case budget > max(at, rate):
 		return semaphore.WaitBudget
+	case rate > at:
+		return semaphore.WaitRate
+	case len(queue) > 0 && exceedsLimit(queue[0].permits):
+		return semaphore.WaitGroupLimit
 	}
-	return semaphore.WaitRate
+	return semaphore.WaitCapacity
 }
 
 // groupPage adds what depends on the time to the rows of s.
@@ -210,7 +219,7 @@ func (m *model) groupPage(s *modelSem) *semaphore.GroupPage {
 		row.Paused, row.NextStart = m.until(t.pausedUntil), m.until(t.ready())
 		row.Rate, row.Budget, row.BudgetAvailable = t.rate.limit, t.budget.limit, t.budget.level(Time(m.now))
 		if row.Waiters > 0 {
-			row.WaitReason = m.waitReason(s, s.queueOf(row.Group)[0])
+			row.WaitReason = s.waitReason(s.queueOf(row.Group)[0].demand(), m.now)
 		}
 	}
 	return &semaphore.GroupPage{Rows: rows}

@@ -159,7 +159,7 @@ func (m *model) cancel(s *modelSem, w *modelWaiter) semaphore.Reply {
 		return number(0)
 	}
 	m.dropWaiter(s, w, m.now, m.now)
-	m.notify(w, m.noPermit(s, w.group))
+	m.notify(w, m.noPermit(s, w.demand(), m.now))
 	m.serve(s)
 	return number(1)
 }
@@ -187,7 +187,7 @@ func (m *model) resume(s *modelSem, q Resume) semaphore.Reply {
 		w.graceEnd = 0
 		return semaphore.Reply{Value: Queued{}}
 	case q.Wait == 0:
-		return m.noPermit(s, q.Group)
+		return m.noPermit(s, demandOf(&q.Acquire), m.now)
 	case q.GeneratedHolder:
 		return m.acquire(q.Ticket, s, q.Acquire)
 	}
@@ -291,7 +291,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		return semaphore.Reply{Value: granted}
 	case q.Wait == 0:
 		s.counters.Refused++
-		return m.noPermit(s, q.Group)
+		return m.noPermit(s, demandOf(&q), m.now)
 	case m.queueFull(s, q):
 		return code(semaphore.CodeQueueFull)
 	case !m.admit(s, &q, absent, false):
@@ -362,7 +362,7 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 	case w.permits != q.Permits || w.group != q.Group:
 		return code(semaphore.CodeConflict)
 	case q.Wait == 0:
-		return m.noPermit(s, q.Group)
+		return m.noPermit(s, demandOf(&q), m.now)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
 	case s.exceedsCapacity(q) || s.tooMany(q.Group, q.Permits, q.Cost):

@@ -243,7 +243,7 @@ func (m *model) due(s *modelSem) (when int64, what func()) {
 			if !w.generated || w.graceEnd == 0 {
 				s.counters.WaitTimeouts++
 			}
-			m.notify(w, m.noPermit(s, w.group))
+			m.notify(w, m.noPermit(s, w.demand(), end))
 			m.serve(s)
 		})
 	}

@@ -91,7 +91,7 @@ func TestCancelWaitNeedsTheTicket(t *testing.T) {
 	second := n.last
 	wantNumber(t, n.at(1, CancelWait{Key: "k", Holder: "a", Ticket: first}), 0)
 	wantNumber(t, n.at(1, CancelWait{Key: "k", Holder: "a", Ticket: second}), 1)
-	if len(n.events) != 1 || n.events[0].Ticket != second || n.events[0].Reply != (semaphore.Reply{}) {
+	if len(n.events) != 1 || n.events[0].Ticket != second || n.events[0].Reply != refusedForCapacity {
 		t.Errorf("got %+v, want nil for %v", n.events, second)
 	}
 }

@@ -20,7 +20,7 @@ type Event struct {
 // A reply is its kind (u8), followed by its fields or by a replyMessage.
 const (
 	replyInMessage = 0
-	replyNil       = 1 // no value; followed by Reply.RetryAfter
+	replyNil       = 1 // no value; followed by Reply.RetryAfter and Reply.WaitReason
 	replyQueued    = 2
 	replyNumber    = 3 // followed by the value and Reply.LeaseReason
 	replyReleased  = 4 // the value 1; followed by Reply.Released
@@ -40,7 +40,8 @@ func AppendReply(dst []byte, r semaphore.Reply) []byte {
 
 	switch v := r.Value.(type) {
 	case nil:
-		return appendDuration(append(dst, replyNil), r.RetryAfter)
+		dst = appendDuration(append(dst, replyNil), r.RetryAfter)
+		return append(dst, byte(r.WaitReason))
 	case Queued:
 		return append(dst, replyQueued)
 	case semaphore.Number:
@@ -93,7 +94,7 @@ func DecodeEvents(data []byte, process uint64) ([]Event, error) {
 func (r *reader) reply() semaphore.Reply {
 	switch kind := r.byte(); kind {
 	case replyNil:
-		return semaphore.Reply{RetryAfter: r.duration()}
+		return semaphore.Reply{RetryAfter: r.duration(), WaitReason: semaphore.WaitReason(r.byte())}
 	case replyQueued:
 		return semaphore.Reply{Value: Queued{}}
 	case replyNumber:

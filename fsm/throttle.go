@@ -83,17 +83,36 @@ func (t *throttle) valid(now Time) bool {
 // costOf returns the estimate of a request.
 func costOf(req *semaphore.Acquire) int64 { return max(1, req.Cost) }
 
-// noPermit returns the reply to a request of a group that ends without a grant.
-func (s *State) noPermit(sem *semState, groupName string) semaphore.Reply {
+// demand is the part of a request that decides which limit is in its way.
+type demand struct {
+	group    string
+	permits  int64
+	capacity int64 // its CAPACITY, or 0 if it has none
+}
+
+func demandOf(req *semaphore.Acquire) demand {
+	return demand{group: req.Group, permits: req.Permits, capacity: capacityOf(req)}
+}
+
+func (w *waiter) demand() demand {
+	return demand{group: w.group(), permits: w.permits, capacity: w.capacity}
+}
+
+// noPermit returns the reply to a request that ends without a grant at the given time. That is in the past for a wait
+// that has timed out, and a throttle that has opened since then is still the reason.
+func (s *State) noPermit(sem *semState, d demand, at Time) semaphore.Reply {
+	reply := semaphore.Reply{WaitReason: sem.waitReason(d, at)}
 	sc := sem.rec.scheduler
 	if sc == nil {
-		return semaphore.Reply{}
+		return reply
 	}
+
 	ready := sc.throttle.readyAt()
-	if g := sc.byName.get(groupName); g != nil {
+	if g := sc.byName.get(d.group); g != nil {
 		ready = max(ready, g.throttle.readyAt())
 	}
-	return semaphore.Reply{RetryAfter: s.until(ready)}
+	reply.RetryAfter = s.until(ready)
+	return reply
 }
 
 // settle replaces the estimate of a grant by its real cost, in both budgets and in the group's virtual time. Call it
@@ -173,27 +192,33 @@ func (s *State) pause(req *semaphore.Pause) semaphore.Reply {
 	return semaphore.Reply{Value: remainingMillis(end, s.now)}
 }
 
-// waitReason returns why w is not granted. w must be the first waiter of its group.
-func (s *State) waitReason(sem *semState, w *waiter) semaphore.WaitReason {
+// waitReason returns why a request is not granted at the given time. The request need not be in the queue.
+func (sem *semState) waitReason(d demand, at Time) semaphore.WaitReason {
 	sc := sem.rec.scheduler
 	if sc == nil {
 		return semaphore.WaitCapacity
 	}
-	g := sc.byName.get(w.group())
+	g := sc.byName.get(d.group)
+	if g == nil {
+		g = new(group)
+	}
+	head := g.head()
 	rateReady := max(sc.throttle.rate.readyAt(), g.throttle.rate.readyAt())
 	budgetReady := max(sc.throttle.budget.readyAt(), g.throttle.budget.readyAt())
 
 	switch {
-	case max(sc.throttle.pausedUntil, g.throttle.pausedUntil) > s.now:
+	case max(sc.throttle.pausedUntil, g.throttle.pausedUntil) > at:
 		return semaphore.WaitPause
-	case !sc.withinLimit(g, w.permits):
+	case !sc.withinLimit(g, d.permits):
 		return semaphore.WaitGroupLimit
-	case w.permits > sem.availableFor(w.capacity):
+	case d.permits > sem.availableFor(d.capacity):
 		return semaphore.WaitCapacity
-	case budgetReady > max(s.now, rateReady):
+	case budgetReady > max(at, rateReady):
 		return semaphore.WaitBudget
-	case rateReady > s.now:
+	case rateReady > at:
 		return semaphore.WaitRate
+	case head != nil && !sc.withinLimit(g, head.permits):
+		return semaphore.WaitGroupLimit // it is behind a waiter that needs more permits than the group has left
 	default:
 		return semaphore.WaitCapacity // it is behind a waiter that needs more permits than are free
 	}

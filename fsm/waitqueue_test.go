@@ -28,12 +28,23 @@ func TestTimedOutWaiterGetsNoPermit(t *testing.T) {
 	n.at(0, acquire("b", 1, 0, ms(50)))
 	n.at(0, acquire("c", 1, 0, ms(5000)))
 	n.at(50)
-	if len(n.events) != 1 || n.events[0].Reply != (semaphore.Reply{}) {
+	if len(n.events) != 1 || n.events[0].Reply != refusedForCapacity {
 		t.Fatalf("got %+v, want nil for b", n.events)
 	}
 	n.at(60, release("a"))
 	if got := n.granted(); len(got) != 1 || got[0] != "c" {
 		t.Errorf("got grants to %v, want c", got)
+	}
+}
+
+func TestTimeoutNamesTheLimitThatAppliedAtItsDeadline(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 5, Settings: semaphore.Settings{Rate: semaphore.NewRate(1, ms(100), 1)}})
+	n.grant(n.at(0, acquire("a", 1, 0, 0)))
+	n.at(0, acquire("b", 1, 0, ms(99)))
+	n.at(101) // by now, the rate would allow a grant
+	if len(n.events) != 1 || n.events[0].Reply != (semaphore.Reply{WaitReason: semaphore.WaitRate}) {
+		t.Errorf("got %+v, want nil because of the rate", n.events)
 	}
 }
 

@@ -274,7 +274,7 @@ func (w *worker) handleResult(o *op, r semaphore.Reply, age time.Duration) {
 		return
 	case script.Leave:
 		if leaving := w.leavingWaiter(o); leaving != nil {
-			w.finish(leaving, semaphore.Reply{Err: leaving.wait.leaveErr, RetryAfter: r.RetryAfter})
+			w.finish(leaving, semaphore.Reply{Err: leaving.wait.leaveErr, RetryAfter: r.RetryAfter, WaitReason: r.WaitReason})
 		}
 	case semaphore.Renew:
 		leaseMillis, _ := r.Value.(semaphore.Number)

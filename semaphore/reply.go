@@ -25,6 +25,9 @@ type Reply struct {
 	// the semaphore and of the request's group allow a grant, or 0 if they do now. It is a lower bound: other requests
 	// may come first, and no permit may be free by then.
 	RetryAfter time.Duration
+	// WaitReason is the limit that was in the way of an Acquire that got no permit. It is WaitNone if the request was
+	// canceled before the backend had looked at the semaphore.
+	WaitReason WaitReason
 	// LeaseReason explains the reply to a Renew. That of an Acquire is in its Grant.
 	LeaseReason LeaseReason
 	// Released is set after a successful Release that has Force or no token. It tells the event log which grant has
@@ -163,7 +166,7 @@ type Info struct {
 	Counters        Counters
 }
 
-// WaitReason says what keeps waiters from being served. If several things do, a pause comes first, then the
+// WaitReason says what keeps a request from being granted. If several things do, a pause comes first, then the
 // group's limit and the capacity, and then whichever of the rate and the budget lasts longer.
 type WaitReason uint8
 

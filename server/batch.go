@@ -62,7 +62,7 @@ func (c *conn) execBatch() {
 			c.writeResults()
 			c.flushIfFull()
 		case call.request == nil: // dropped by dropStaleRequests
-			c.out.NullArray()
+			c.writeNoPermit(call, semaphore.Reply{})
 		default:
 			reply := replies[0]
 			replies = replies[1:]

@@ -30,7 +30,7 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 	switch v := reply.Value.(type) {
 	case nil:
 		if _, ok := call.request.(semaphore.Acquire); ok {
-			c.writeNoPermit(call, reply.RetryAfter)
+			c.writeNoPermit(call, reply)
 		} else {
 			c.out.Value(stream.OK)
 		}
@@ -67,10 +67,10 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 }
 
 // writeNoPermit encodes the reply to an Acquire that got no permit, which is normally null. Only a client that sent
-// RETRYAFTER gets the retry delay instead, because other clients treat every reply except null as a grant.
-func (c *conn) writeNoPermit(call *call, retryAfter time.Duration) {
-	if call.withRetryAfter && retryAfter > 0 {
-		c.out.Integer(wire.DelayMillis(retryAfter))
+// RETRYAFTER gets the delay and the reason instead, because other clients treat every reply except null as a grant.
+func (c *conn) writeNoPermit(call *call, reply semaphore.Reply) {
+	if call.withRetryAfter {
+		c.out.Value(stream.Array{wire.DelayMillis(reply.RetryAfter), reply.WaitReason.String()})
 		return
 	}
 	c.out.NullArray()

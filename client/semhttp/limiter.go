@@ -158,6 +158,7 @@ func (l *Limiter) acquireOne(ctx context.Context, limit Limit, wait time.Duratio
 	full, _ := errors.AsType[*client.NoPermitError](err)
 	p, err = l.Client.Acquire(ctx, limit.Name, append(options, client.Wait(0))...)
 	if refusal, ok := errors.AsType[*client.NoPermitError](err); ok {
+		full.WaitReason = refusal.WaitReason
 		full.RetryAfter = refusal.RetryAfter
 		return nil, full
 	}

@@ -103,11 +103,20 @@ func (opts *acquireOptions) printGrant(out *printer, p *client.Permit) error {
 }
 
 func printNoPermit(out *printer, err *client.NoPermitError) error {
-	o := object{{"semaphore", err.Name}, {"granted", false}}
+	o := append(object{{"semaphore", err.Name}, {"granted", false}}, refusalMembers(err)...)
+	return out.printNegative(exitNoPermit, o, err.Error())
+}
+
+// refusalMembers returns what the server has said about a refusal.
+func refusalMembers(err *client.NoPermitError) object {
+	var o object
 	if err.RetryAfter > 0 {
 		o = append(o, member{"retry_after_ms", millis(err.RetryAfter)})
 	}
-	return out.printNegative(exitNoPermit, o, err.Error())
+	if err.WaitReason != client.WaitNone {
+		o = append(o, member{"wait_reason", string(err.WaitReason)})
+	}
+	return o
 }
 
 // detachOrRelease leaves a permit held after it has been printed. If printing failed, it releases a

@@ -117,7 +117,11 @@ func reportError(out *printer, cmd *cobra.Command, err error) int {
 	if advice != "" {
 		message += " (" + advice + ")"
 	}
-	out.log(object{{"event", "failed"}, {"status", status}, {"error", message}}, message)
+	event := object{{"event", "failed"}, {"status", status}, {"error", message}}
+	if refusal, ok := errors.AsType[*client.NoPermitError](err); ok {
+		event = append(event, refusalMembers(refusal)...)
+	}
+	out.log(event, message)
 	return status
 }
 

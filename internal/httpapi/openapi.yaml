@@ -528,6 +528,7 @@ components:
         code: {type: string, description: "As on the Redis port, such as NOSEM or OOM."}
         message: {type: string}
         retry_after_ms: {type: integer, format: int64, description: "With NOPERMIT, if a pause, rate or budget of the semaphore or the group allows no grant for this long."}
+        wait_reason: {$ref: "#/components/schemas/WaitReason"}
         lease_reason: {$ref: "#/components/schemas/LeaseReason"}
     LeaseReason:
       type: string
@@ -679,7 +680,7 @@ components:
         own_limit: {type: integer, format: int64, description: "The limit in the group's override, or -1."}
     WaitReason:
       type: string
-      description: "Why the waiters wait: capacity, group_limit, rate, budget or pause. Without waiters, none."
+      description: "The limit that is in the way: capacity, group_limit, rate, budget or pause. Without waiters, none."
     Node:
       type: object
       required: [id, label, address, role, voter, self, client_address, applied_index, reachable, version, uptime_ms, lag]

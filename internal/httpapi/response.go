@@ -32,22 +32,26 @@ func errorResponse(err error) response {
 	if !ok {
 		coded = semaphore.Errorf(semaphore.CodeUncertain, "internal error: %v", err)
 	}
-	return retryResponse(coded, 0)
+	return jsonResponse(statusOf(coded.Code), errorBody{Code: coded.Code, Message: coded.Message})
 }
 
 type errorBody struct {
 	Code         semaphore.Code `json:"code"`
 	Message      string         `json:"message"`
 	RetryAfterMS int64          `json:"retry_after_ms,omitempty"`
+	WaitReason   string         `json:"wait_reason,omitempty"`
 	LeaseReason  string         `json:"lease_reason,omitempty"`
 }
 
-// retryResponse encodes an error, and tells the client how long to wait before it retries. retryAfter is 0 if that is
-// unknown.
-func retryResponse(err *semaphore.Error, retryAfter time.Duration) response {
-	body := errorBody{Code: err.Code, Message: err.Message, RetryAfterMS: wire.DelayMillis(retryAfter)}
-	resp := jsonResponse(statusOf(err.Code), body)
-	resp.retryAfter = retryAfter
+// refusalResponse encodes err for an Acquire that got no permit, with the reason and the time until a retry.
+func refusalResponse(err *semaphore.Error, reply semaphore.Reply) response {
+	resp := jsonResponse(statusOf(err.Code), errorBody{
+		Code:         err.Code,
+		Message:      err.Message,
+		RetryAfterMS: wire.DelayMillis(reply.RetryAfter),
+		WaitReason:   reply.WaitReason.String(),
+	})
+	resp.retryAfter = reply.RetryAfter
 	return resp
 }
 

@@ -42,7 +42,7 @@ func (s *Server) acquire(r *request) response {
 	}
 	grant, granted := reply.Value.(*semaphore.Grant)
 	if !granted {
-		return retryResponse(noPermit, reply.RetryAfter)
+		return refusalResponse(noPermit, reply)
 	}
 	return okResponse(wire.NewGrant(grant))
 }

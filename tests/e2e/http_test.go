@@ -136,15 +136,15 @@ func TestHTTPCostsAreSettledAndRetryAfterCoversTheGroup(t *testing.T) {
 	c.want(`PUT /semaphores/s {"capacity":9,"budget":1000,"budget_period_ms":2678400000,"budget_burst":500}`, 204, "")
 	c.want(`POST /semaphores/s/acquire {"holder":"h","cost":800}`, 200, "")
 	c.want(`GET /semaphores/s/holders`, 200, `"cost":800`)
-	c.want(`POST /semaphores/s/acquire {}`, 429, `"retry_after_ms":80\d{7}\b`) // 301 tokens take 9.3 days
+	c.want(`POST /semaphores/s/acquire {}`, 429, `"retry_after_ms":80\d{7},"wait_reason":"budget"`) // 301 tokens take 9.3 days
 	c.want(`POST /semaphores/s/release {"holder":"h","cost":100}`, 200, "true")
 	c.want(`GET /semaphores/s`, 200, `"budget_burst":500.*"cost_total":100\b`)
 
 	c.want(`POST /semaphores/s/groups {"group":"paced","rate":1,"rate_period_ms":900000,"rate_burst":1}`, 204, "")
 	c.want(`POST /semaphores/s/acquire {"group":"paced"}`, 200, "")
-	c.want(`POST /semaphores/s/acquire {"group":"paced"}`, 429, `"retry_after_ms":[89]\d{5}\b`)
+	c.want(`POST /semaphores/s/acquire {"group":"paced"}`, 429, `"retry_after_ms":[89]\d{5},"wait_reason":"rate"`)
 	c.want(`POST /semaphores/s/pause {"group":"paused","duration_ms":500000}`, 200, "")
-	c.want(`POST /semaphores/s/acquire {"group":"paused","wait_ms":1}`, 429, `"retry_after_ms":[45]\d{5}\b`)
+	c.want(`POST /semaphores/s/acquire {"group":"paused","wait_ms":1}`, 429, `"retry_after_ms":[45]\d{5},"wait_reason":"pause"`)
 	c.want(`POST /semaphores/s/acquire {}`, 200, "")
 }
 

@@ -37,7 +37,7 @@ func batchIsAnsweredInOrder(s *sem) {
 	s.wantCode(semaphore.CodeNoSem, replies[1])
 	equal(s, "create", replies[2], semaphore.Reply{})
 	a := s.wantGrant(replies[3], s.request(semaphore.Acquire{Holder: "a"}))
-	equal(s, "acquire when full", replies[4], semaphore.Reply{})
+	equal(s, "acquire when full", replies[4], semaphore.Reply{WaitReason: semaphore.WaitCapacity})
 	s.wantCode(semaphore.CodeConflict, replies[5]) // and undoes nothing before it
 	equal(s, "release", replies[6].Value, any(semaphore.Number(1)))
 	s.wantLargerToken(a, s.wantGrant(replies[7], s.request(semaphore.Acquire{Holder: "b"})))

@@ -12,6 +12,7 @@ func clientCapacityCases() []testCase {
 		{"LowerCapacityAppliesWhenItsRequestIsNext", lowerCapacityAppliesWhenItsRequestIsNext},
 		{"HigherCapacityAppliesWhenTheOldHoldersHaveLeft", higherCapacityAppliesWhenTheOldHoldersHaveLeft},
 		{"OnlyANewGrantSetsACapacity", onlyANewGrantSetsACapacity},
+		{"RefusalCountsTheCapacityOfItsRequest", refusalCountsTheCapacityOfItsRequest},
 		{"WaiterThatTheCapacityHasLeftBehindIsRejected", waiterThatTheCapacityHasLeftBehindIsRejected},
 		{"CreateAndResizeSettleTheSemaphore", createAndResizeSettleTheSemaphore},
 		{"OtherChangesLeaveTheCapacityToClients", otherChangesLeaveTheCapacityToClients},
@@ -59,6 +60,19 @@ func onlyANewGrantSetsACapacity(s *sem) {
 	s.grant(semaphore.Acquire{Holder: "b", Lease: long})
 	s.release("a")
 	s.wantUsage(1, 2, 0)
+}
+
+func refusalCountsTheCapacityOfItsRequest(s *sem) {
+	s.grant(withCapacity("a", 5))
+	limitRate := semaphore.Resize{Key: s.key, Settings: semaphore.Settings{Rate: semaphore.NewRate(1, month, 1)}}
+	equal(s, "error", s.do(limitRate).Err, nil)
+	s.grant(withCapacity("b", 5))
+
+	// The rate refuses all requests from here on, but a lack of permits takes precedence.
+	equal(s, "reason with room", s.do(s.request(withCapacity("c", 3))).WaitReason, semaphore.WaitRate)
+	equal(s, "reason without room", s.do(s.request(withCapacity("c", 2))).WaitReason, semaphore.WaitCapacity)
+	s.wait(withCapacity("c", 2))
+	equal(s, "reason of the queue", s.info().WaitReason, semaphore.WaitCapacity)
 }
 
 func waiterThatTheCapacityHasLeftBehindIsRejected(s *sem) {

@@ -36,7 +36,7 @@ func (s *sem) wait(r semaphore.Acquire) *waiter {
 	r = s.request(r)
 	began := time.Now()
 	reply := s.do(r)
-	if reply == (semaphore.Reply{}) && time.Since(began) >= r.Wait {
+	if reply.Value == nil && reply.Err == nil && time.Since(began) >= r.Wait {
 		return s.finished(reply, r)
 	}
 	return s.wantQueued(reply, r)

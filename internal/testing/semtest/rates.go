@@ -61,6 +61,7 @@ func rateCountsGrants(s *sem) {
 	refused := s.do(s.request(semaphore.Acquire{Holder: "c"}))
 	equal(s, "value", refused.Value, nil)
 	equal(s, "days to retry", refused.RetryAfter.Round(24*time.Hour), month)
+	equal(s, "reason of the refusal", refused.WaitReason, semaphore.WaitRate)
 	equal(s, "reason without waiters", s.info().WaitReason, semaphore.WaitNone)
 	s.wait(semaphore.Acquire{Holder: "c"})
 	equal(s, "reason", s.info().WaitReason, semaphore.WaitRate)

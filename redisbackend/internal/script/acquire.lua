@@ -298,7 +298,7 @@ local function work(request)
   return Work.for_permits(math.min(request.permits, Limits.MAX_PERMITS), request.member)
 end
 
--- acquire grants permits, queues the request, or answers no_permit with the delay of the throttle.
+-- acquire grants permits, queues the request, or answers no_permit.
 function Acquire.acquire(request)
   local message
   if not Sem.exists then
@@ -336,7 +336,8 @@ function Acquire.acquire(request)
       return 'error', message
     end
     if not earlier.absent and not request.wait_ms then
-      return 'no_permit', Throttle.delay_ms() -- the holder is only asking whether its wait has ended
+      -- The holder is only asking whether its wait has ended.
+      return 'no_permit', Throttle.delay_ms(), Waiters.wait_reason(request)
     end
     if not Servers.can_notify(earlier) then
       return 'deferred'
@@ -375,7 +376,7 @@ function Acquire.acquire(request)
     return 'deferred' -- permits are about to become free
   end
   Sem.refused = Sem.refused + 1
-  return 'no_permit', Throttle.delay_ms()
+  return 'no_permit', Throttle.delay_ms(), Waiters.wait_reason(request)
 end
 
 return Acquire

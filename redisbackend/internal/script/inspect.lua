@@ -95,7 +95,7 @@ function Inspect.info()
     holders = math.max(0, Permits.held - Sem.extra_permits - Sem.quarantined_permits),
     waiters = Sem.queued,
     oldest_wait_ms = first_waiter and oldest_wait_ms(first_waiter) or 0,
-    wait_reason = first_waiter and Throttle.wait_reason(Permits.fit(first_waiter.permits, capacity)) or 'none',
+    wait_reason = first_waiter and Waiters.wait_reason(first_waiter) or 'none',
     next_start_ms = Throttle.delay_ms(),
     paused_ms = Throttle.paused_ms(),
     budget_available = Throttle.budget_available(),

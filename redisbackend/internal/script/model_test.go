@@ -200,7 +200,7 @@ func describe(results []Result) []string {
 				value.Rows[i].Slot = 0
 			}
 		}
-		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v %v %v", r.Ticket, r.Value, r.Err, roundUp(r.RetryAfter), r.LeaseReason), "")
+		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v %v %v %v", r.Ticket, r.Value, r.Err, roundUp(r.RetryAfter), r.WaitReason, r.LeaseReason), "")
 		if r.Event {
 			events = append(events, text)
 		} else {

@@ -19,7 +19,7 @@ type Op struct {
 }
 
 // Leave removes a waiter from the queue. If the wait has ended already, its event precedes the result. That has no
-// value, but may have a RetryAfter.
+// value, but may have a RetryAfter and a WaitReason.
 type Leave struct {
 	Holder string
 	Ticket uint64

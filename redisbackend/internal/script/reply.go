@@ -91,7 +91,10 @@ func (d *decoder) results(ops []*Op) []Result {
 
 		switch {
 		case string(kind) == "event":
-			results = append(results, d.event())
+			acquire := d.waiterOfEvent()
+			outcome := d.name()
+			unread -= resultLength(outcome)
+			results = append(results, Result{Reply: d.result(outcome, acquire), Event: true, Ticket: acquire.Ticket})
 		case len(ops) == 0:
 			d.fail(errTooManyResults)
 		case string(kind) == "grants":
@@ -111,23 +114,19 @@ func (d *decoder) results(ops []*Op) []Result {
 // resultLength returns how many elements of the list a result takes, including its kind.
 func resultLength(kind []byte) int {
 	switch string(kind) {
-	case "event":
-		return 4
-	case "released", "lease":
+	case "released", "lease", "no_permit":
 		return 3
 	default:
 		return 2
 	}
 }
 
-// event reads which waiter an event is about, and then the outcome of its Acquire.
-func (d *decoder) event() Result {
+// waiterOfEvent reads which Acquire an event is about. Its outcome follows as a result of its own.
+func (d *decoder) waiterOfEvent() *Op {
 	var member string
 	var ticket uint64
 	d.readMap(fields{{"member", &member}, {"ticket", &ticket}})
-
-	acquire := &Op{Request: semaphore.Acquire{Holder: holderOf(member)}, Ticket: ticket}
-	return Result{Reply: d.result(d.name(), acquire), Event: true, Ticket: ticket}
+	return &Op{Request: semaphore.Acquire{Holder: holderOf(member)}, Ticket: ticket}
 }
 
 // result reads the value of a result of the given kind.
@@ -138,6 +137,7 @@ func (d *decoder) result(kind []byte, op *Op) semaphore.Reply {
 		d.skip()
 	case "no_permit":
 		r.RetryAfter = d.duration()
+		r.WaitReason = d.waitReason()
 	case "number":
 		r.Value = semaphore.Number(d.int())
 	case "lease":

@@ -24,7 +24,8 @@ end
 
 -- add appends the result of an operation. A missing value is sent as false.
 --
--- Only the kinds 'released' and 'lease' use second_value. A table for the two values would cost Redis 8 % more time.
+-- Only the kinds 'released', 'lease' and 'no_permit' use second_value. A table for the two values would cost Redis 8 %
+-- more time.
 function Reply.add(kind, value, second_value)
   results[length + 1] = kind
   results[length + 2] = value or false
@@ -36,9 +37,9 @@ function Reply.add(kind, value, second_value)
 end
 
 -- add_event appends the outcome of a wait.
-function Reply.add_event(member, ticket, kind, value)
+function Reply.add_event(member, ticket, kind, value, second_value)
   Reply.add('event', {member = member, ticket = ticket})
-  Reply.add(kind, value)
+  Reply.add(kind, value, second_value)
 end
 
 -- add_expiry reports, for the server's event log, a grant that has ended without a release.

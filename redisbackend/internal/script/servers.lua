@@ -176,7 +176,7 @@ end
 -- deliver adds an event to the reply.
 local function deliver(member, ticket, kind, detail)
   if kind == 'no_permit' then
-    Reply.add_event(member, ticket, kind, Throttle.delay_ms())
+    Reply.add_event(member, ticket, kind, Throttle.delay_ms(), detail)
     return
   end
   if kind ~= 'grant' then
@@ -210,8 +210,9 @@ function Servers.deliver_outbox()
   caller.changed = true
 end
 
--- notify tells a waiter's server that the wait has ended. kind is 'grant', 'no_permit', 'deleted', or 'error' with
--- a message. Except for 'deleted', the caller must have checked Servers.can_notify.
+-- notify tells a waiter's server that the wait has ended. kind is 'grant', 'deleted', 'error' with a message, or
+-- 'no_permit' with the wait reason as its message. Except for 'deleted', the caller must have checked
+-- Servers.can_notify.
 function Servers.notify(waiter, kind, message)
   if waiter.server == Call.header.server then
     deliver(waiter.member, waiter.ticket, kind, message)

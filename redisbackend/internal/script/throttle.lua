@@ -129,7 +129,7 @@ function Throttle.budget_available()
   return budget and Bucket.whole_tokens(budget) or 0
 end
 
--- wait_reason returns why the first waiter waits. semaphore.WaitReason defines the precedence.
+-- wait_reason returns why a request is not granted. semaphore.WaitReason defines the precedence.
 function Throttle.wait_reason(permits_fit)
   if pause_us() > 0 then
     return 'pause'

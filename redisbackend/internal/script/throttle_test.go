@@ -148,7 +148,7 @@ func TestRevokeRefundsTheCostButNotTheRate(t *testing.T) {
 	a.equal([]int64{info.BudgetAvailable, info.Counters.CostTotal}, []int64{100, 0})
 }
 
-func TestWaitThatEndsLearnsWhenToRetry(t *testing.T) {
+func TestWaitThatEndsLearnsWhyAndWhenToRetry(t *testing.T) {
 	a, b := setup(t, 1)
 	b.want("60000 Queued Queued", semaphore.Pause{Duration: time.Minute}, wait("x"), wait("y"))
 	leave := Leave{Holder: "y", Ticket: b.tickets}
@@ -157,6 +157,7 @@ func TestWaitThatEndsLearnsWhenToRetry(t *testing.T) {
 	b.want("!nil nil", leave)
 	for _, result := range b.reply.Results {
 		b.equal(result.RetryAfter, 59*time.Second)
+		b.equal(result.WaitReason, semaphore.WaitPause)
 	}
 }
 

@@ -245,4 +245,10 @@ function Waiters.clear()
   Sem.absent = 0
 end
 
+-- wait_reason returns why a waiter, or a request that does not wait, is not granted.
+function Waiters.wait_reason(request)
+  local limit = Capacity.limit(Capacity.of(request))
+  return Throttle.wait_reason(Permits.fit(request.permits, limit))
+end
+
 return Waiters

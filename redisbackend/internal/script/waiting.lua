@@ -15,7 +15,7 @@ function Waiting.cancel(request)
     return 'deferred'
   end
   Waiters.finish(waiter)
-  Servers.notify(waiter, 'no_permit')
+  Servers.notify(waiter, 'no_permit', Waiters.wait_reason(waiter))
   return 'number', waiter.absent and 0 or 1
 end
 
@@ -41,7 +41,7 @@ function Waiting.leave(request)
     Waiters.finish(waiter)
     Sem.wait_timeouts = Sem.wait_timeouts + 1
   end
-  return 'no_permit', Throttle.delay_ms()
+  return 'no_permit', Throttle.delay_ms(), Waiters.wait_reason(waiter)
 end
 
 -- restore_position makes the holder of a revoked grant an absent waiter. The fields that its next acquire will

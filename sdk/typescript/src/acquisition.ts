@@ -1,15 +1,22 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
+import type { WaitReason } from "./admin.js";
 import { onAbort } from "./async.js";
 import type { Context } from "./context.js";
 import { isUnreachable, NoPermitError, QueueFullError, rejection, ServerError, warn } from "./errors.js";
 import { Lease, type RenewalReply } from "./lease.js";
 import { type AcquireOptions, keywordArguments } from "./options.js";
 import { Permit, type SlotRange } from "./permit.js";
-import { type Command, ErrorReply } from "./resp.js";
+import { type Command, ErrorReply, type Reply } from "./resp.js";
 import type { Outcome } from "./waits.js";
 
 const HOLDER_PREFIX = `${hostname()}-${process.pid}`;
+
+/** The reply to a SEM.ACQUIRE with RETRYAFTER that got no permit. The time is 0 if the server does not know it. */
+type Refusal = [retryAfterMs: number, waitReason: WaitReason];
+
+/** A grant has more fields. */
+const isRefusal = (reply: Reply): reply is Refusal => Array.isArray(reply) && reply.length === 2;
 
 type GrantFields = [holder: string, token: number, slot: number, leaseMs: number, replayed: number];
 /** Only a request with SLOTS gets the ranges. */
@@ -98,7 +105,8 @@ export class Acquisition {
       if (wait.needsCleanup) this.#needsCleanup = true;
     }
 
-    if (!Array.isArray(outcome.reply)) throw this.#refusal(outcome);
+    if (outcome.reply instanceof ErrorReply) throw this.#error(outcome.reply);
+    if (isRefusal(outcome.reply)) throw this.#noPermit(outcome.reply, outcome.early);
     return await this.#accept(outcome.reply as unknown as GrantReply, outcome.sentAt);
   }
 
@@ -136,7 +144,7 @@ export class Acquisition {
       const renewal = await this.#unlessStopped(failover.send<RenewalReply>(command, options));
       const [renewedMs, renewedReason] = renewal.value;
       if (renewedMs === 0) {
-        if (performance.now() >= this.#deadline) throw this.#timeout();
+        if (performance.now() >= this.#deadline) throw this.#noPermit([0, "none"], false);
         return undefined;
       }
       grant.sentAt = renewal.sentAt;
@@ -151,17 +159,7 @@ export class Acquisition {
     return new Permit(this.#name, this.#holder, { lease, slots });
   }
 
-  /** Returns the error for a reply that is not a grant. */
-  #refusal({ reply, early }: Outcome): Error {
-    if (!(reply instanceof ErrorReply)) {
-      // Instead of null, the server replies with a time if it knows when a retry makes sense.
-      const retryAfterMs = typeof reply === "number" ? reply : undefined;
-
-      // A timeout and a SEM.CANCEL get the same reply. Only its time tells them apart.
-      if (!early) return this.#timeout(retryAfterMs);
-      return new NoPermitError(`the wait for "${this.#name}" was canceled on the server`, { retryAfterMs });
-    }
-
+  #error(reply: ErrorReply): Error {
     switch (reply.code) {
       case "QUEUEFULL":
         return new QueueFullError(reply.text);
@@ -174,10 +172,14 @@ export class Acquisition {
     }
   }
 
-  #timeout(retryAfterMs?: number): NoPermitError {
-    let message = `no permit of "${this.#name}" was granted within ${this.#options.waitMs} ms`;
-    if (retryAfterMs !== undefined) message += `; retry in ${retryAfterMs} ms`;
-    return new NoPermitError(message, { retryAfterMs });
+  /** A timeout and a SEM.CANCEL get the same reply. Only `early` tells them apart. */
+  #noPermit([retryAfterMs, waitReason]: Refusal, early: boolean): NoPermitError {
+    let message = early
+      ? `the wait for "${this.#name}" was canceled on the server`
+      : `no permit of "${this.#name}" was granted within ${this.#options.waitMs} ms`;
+    if (waitReason !== "none") message += `; reason: ${waitReason}`;
+    if (retryAfterMs > 0) message += `; retry in ${retryAfterMs} ms`;
+    return new NoPermitError(message, { waitReason, retryAfterMs: retryAfterMs > 0 ? retryAfterMs : undefined });
   }
 
   /** Warns once for each pair of numbers, and not for each semaphore, because one resize can change thousands. */

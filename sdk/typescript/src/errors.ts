@@ -1,3 +1,5 @@
+import type { WaitReason } from "./admin.js";
+
 /**
  * Makes `instanceof` work in a program that loads this package twice, with `import` and with `require`. Each form has
  * its own classes, but they share the symbols of the global registry.
@@ -23,11 +25,14 @@ export class SemserverError extends Error {
 /** The wait ran out, or an operator canceled it. */
 export class NoPermitError extends SemserverError {
   override name = "NoPermitError";
+  /** The limit that was in the way. It is "none" if the server has named none, as for a full queue. */
+  readonly waitReason: WaitReason;
   /** How long a pause, a rate or a budget allows no grant, or undefined if the server does not know. */
   readonly retryAfterMs: number | undefined;
 
-  constructor(message?: string, options?: ErrorOptions & { retryAfterMs?: number | undefined }) {
+  constructor(message?: string, options?: ErrorOptions & { waitReason?: WaitReason; retryAfterMs?: number | undefined }) {
     super(message, options);
+    this.waitReason = options?.waitReason ?? "none";
     this.retryAfterMs = options?.retryAfterMs;
   }
 }

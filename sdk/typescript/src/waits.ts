@@ -15,7 +15,7 @@ type PollReply = [left: number, results: [tag: string, result: Reply][]];
 
 /** How the server has ended a wait. */
 export interface Outcome {
-  /** A grant, an error that is final, null, or the number of milliseconds after which a retry makes sense. */
+  /** A grant, a refusal, or an error that is final. */
   reply: Reply;
   /** A time before the answered attempt was sent. */
   sentAt: number;

@@ -128,10 +128,13 @@ func TestPermitHasAllSlots(t *testing.T) {
 	})
 }
 
-func TestNoPermitSaysWhenToRetry(t *testing.T) {
+func TestNoPermitSaysWhyAndWhenToRetry(t *testing.T) {
 	run(t, bothBackends, func(f *fixture) {
 		c := f.client()
-		f.setCapacity("closed", 0)
+		f.setCapacity("full", 1)
+		holder := c.hold("full")
+		defer holder.finish()
+
 		f.setCapacity("paused", 1)
 		f.do("SEM.PAUSE", "paused", 600_000)
 		f.do("SEM.CREATE", "rated", 5, "RATE", 1, 1_200_000)
@@ -140,19 +143,27 @@ func TestNoPermitSaysWhenToRetry(t *testing.T) {
 		f.do("SEM.CREATE", "in-debt", 5, "BUDGET", 100, 3_600_000, "BURST", 1)
 		c.hold("in-debt", "cost=50").finish()
 
-		for name, want := range map[string]time.Duration{
-			"closed":  0, // nobody knows when it opens
-			"paused":  10 * time.Minute,
-			"rated":   20 * time.Minute,
-			"in-debt": 30 * time.Minute,
-		} {
+		wantRefusal := func(name, reason string, retryAfter time.Duration) {
 			for _, wait := range []string{"wait=0", "wait=200"} {
 				t := c.start(name, wait)
 				t.want("NoPermit")
-				if t.retryAfter < want*8/10 || t.retryAfter > want*11/10 {
-					f.Errorf("%s: retry after %v, want about %v", t.command, t.retryAfter, want)
+				if t.waitReason != reason || !strings.Contains(t.message, "reason: "+reason) {
+					f.Errorf("%s: got the reason %q and the message %q, want %q in both", t.command, t.waitReason, t.message, reason)
+				}
+				if t.retryAfter < retryAfter*8/10 || t.retryAfter > retryAfter*11/10 {
+					f.Errorf("%s: retry after %v, want about %v", t.command, t.retryAfter, retryAfter)
 				}
 			}
+		}
+		wantRefusal("full", "capacity", 0) // nobody knows when a holder will release
+		wantRefusal("paused", "pause", 10*time.Minute)
+		wantRefusal("rated", "rate", 20*time.Minute)
+		wantRefusal("in-debt", "budget", 30*time.Minute)
+
+		if f.redis == nil { // Redis mode has no groups
+			f.setCapacity("shared", 5)
+			f.do("SEM.GROUP", "shared", "", "LIMIT", 0)
+			wantRefusal("shared", "group_limit", 0)
 		}
 	})
 }

@@ -96,6 +96,6 @@
 //	ended ID RESULT [MESSAGE]           The task has left the block. Every task reports this exactly once.
 //
 // RESULT is OK, Canceled, NoPermit, QueueFull, Unavailable, PermitLost, OutOfMemory, ServerError:CODE, or Invalid for
-// the language's invalid-argument error. It is NoPermit:MS if the error says when to retry. For any other error it is
-// the name of the type. MESSAGE is the error's text, on one line.
+// the language's invalid-argument error. NoPermit is followed by :WAIT_REASON:MS, where MS is the time until a retry, or
+// 0. For any other error, RESULT is the name of the type. MESSAGE is the error's text, on one line.
 package sdk

@@ -191,6 +191,7 @@ type task struct {
 
 	ended           chan struct{}
 	result, message string
+	waitReason      string        // of NoPermit
 	retryAfter      time.Duration // 0 unless NoPermit came with a time
 }
 
@@ -223,8 +224,10 @@ func (t *task) record(event, rest string) {
 		close(t.interrupted)
 	case "ended":
 		t.result, t.message, _ = strings.Cut(rest, " ")
-		if ms, found := strings.CutPrefix(t.result, "NoPermit:"); found {
+		if refusal, found := strings.CutPrefix(t.result, "NoPermit:"); found {
+			reason, ms, _ := strings.Cut(refusal, ":")
 			t.result = "NoPermit"
+			t.waitReason = reason
 			t.retryAfter, _ = time.ParseDuration(ms + "ms")
 		}
 		close(t.ended)

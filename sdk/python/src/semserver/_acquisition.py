@@ -10,7 +10,7 @@ from ._errors import NoPermitError, SemserverError, ServerError, UnavailableErro
 from ._failover import jitter
 from ._lease import Lease, minus_margin, now
 from ._threads import warn
-from ._waits import RETRY_DELAY, Request
+from ._waits import RETRY_DELAY, Refusal, Request
 
 
 class Grant(NamedTuple):
@@ -94,26 +94,20 @@ class Acquisition:
                     raise ServerError(f"NOSEM no such semaphore {request.name!r}; pass a capacity") from None
                 raise
 
-            # Instead of null, the server replies with a time if it knows when a retry makes sense.
-            retry_after = answer / 1000 if isinstance(answer, int) else None
-
             # A timeout and a SEM.CANCEL get the same reply. Only its time tells them apart.
             ended_early = now() - request.sent_at < minus_margin(request.wait_ms / 1000)
 
-            if isinstance(answer, list):
+            if not isinstance(answer, Refusal):
                 grant = await self._accept(answer)
                 if grant is not None:
                     return grant
+                answer = Refusal()  # no limit was in the way, but the grant has expired
             elif ended_early:
-                message = f"the wait for {request.name!r} was canceled on the server"
-                raise NoPermitError(message, retry_after=retry_after)
+                raise _no_permit(f"the wait for {request.name!r} was canceled on the server", answer)
 
             # There can be time left if the grant had expired.
             if now() >= request.deadline:
-                message = f"no permit of {request.name!r} was granted within {self._plan.wait} s"
-                if retry_after is not None:
-                    message += f"; retry in {retry_after} s"
-                raise NoPermitError(message, retry_after=retry_after)
+                raise _no_permit(f"no permit of {request.name!r} was granted within {self._plan.wait} s", answer)
 
     async def _accept(self, reply: list[Any]) -> Grant | None:
         """Return the grant with a lease whose start is known, or None if it has already expired."""
@@ -158,3 +152,15 @@ class Acquisition:
                     await failover.call(command, within=failover.retry_window())
             except SemserverError:
                 return  # waits and leases expire anyway
+
+
+def _no_permit(message: str, refusal: Refusal) -> NoPermitError:
+    """Return an error with what the server has said, in its attributes and at the end of its message."""
+    if refusal.wait_reason != "none":
+        message += f"; reason: {refusal.wait_reason}"
+
+    retry_after = None
+    if refusal.retry_after_ms > 0:
+        retry_after = refusal.retry_after_ms / 1000
+        message += f"; retry in {retry_after} s"
+    return NoPermitError(message, wait_reason=refusal.wait_reason, retry_after=retry_after)

@@ -9,11 +9,14 @@ class NoPermitError(SemserverError):
     """The wait timed out, or an operator canceled it.
 
     Attributes:
+        wait_reason: The limit that was in the way: capacity, group_limit, rate, budget or pause. It is "none" if the
+            server has named none, as for a full queue.
         retry_after: The seconds for which a pause, a rate or a budget allows no grant, or None if there is none.
     """
 
-    def __init__(self, *args: object, retry_after: float | None = None) -> None:
+    def __init__(self, *args: object, wait_reason: str = "none", retry_after: float | None = None) -> None:
         super().__init__(*args)
+        self.wait_reason = wait_reason
         self.retry_after = retry_after
 
 

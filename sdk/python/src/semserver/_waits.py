@@ -7,7 +7,7 @@ import itertools
 import math
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._arguments import MAX_SECONDS
 from ._connection import Connection
@@ -21,6 +21,13 @@ RETRY_DELAY = 0.1  # after an error such as CLUSTERDOWN on a connection that sta
 POLL = ("SEM.POLL", 1000)
 
 
+class Refusal(NamedTuple):
+    """The reply to a SEM.ACQUIRE with RETRYAFTER that got no permit. A grant has more fields."""
+
+    retry_after_ms: int = 0  # 0 if the server does not know
+    wait_reason: str = "none"
+
+
 @dataclass(eq=False, slots=True)
 class Request:
     """One SEM.ACQUIRE, through all its attempts."""
@@ -30,7 +37,7 @@ class Request:
     deadline: float
     sequence: int  # requests are sent, and sent again, in this order
 
-    # Gets a grant, None, or the number of RETRYAFTER. A request whose answer is done or canceled is not sent.
+    # Gets the fields of a grant, or a Refusal. A request whose answer is done or canceled is not sent.
     answer: asyncio.Future[Any] = field(init=False)
 
     sent_at: float = 0  # before the latest attempt
@@ -138,14 +145,14 @@ class Waits:
             return
 
         request.failing_since = None
-        granted = isinstance(result, list)
-        if not granted:
+        if error is not None:
             request.unrefused_attempts -= 1
-
-        if error is None:
-            request.answer.set_result(result)
-        else:
             request.answer.set_exception(error)
+        elif len(result) == len(Refusal._fields):
+            request.unrefused_attempts -= 1
+            request.answer.set_result(Refusal(*result))
+        else:
+            request.answer.set_result(result)
 
     def _delay(self, request: Request, error: SemserverError) -> None:
         """Retry a request after a short time, together with the others of its semaphore."""

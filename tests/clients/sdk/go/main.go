@@ -225,10 +225,8 @@ func resultOf(err error) string {
 		return "Invalid"
 	case errors.Is(err, client.ErrQueueFull):
 		return "QueueFull"
-	case errors.As(err, &noPermit) && noPermit.RetryAfter > 0:
-		return fmt.Sprint("NoPermit:", noPermit.RetryAfter.Milliseconds())
-	case errors.Is(err, client.ErrNoPermit):
-		return "NoPermit"
+	case errors.As(err, &noPermit):
+		return fmt.Sprintf("NoPermit:%s:%d", noPermit.WaitReason, noPermit.RetryAfter.Milliseconds())
 	case errors.As(err, new(*client.LostError)):
 		return "PermitLost"
 	case errors.Is(err, client.ErrUnavailable):

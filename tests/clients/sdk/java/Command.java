@@ -1,5 +1,6 @@
 import io.github.semserver.NoPermitException;
 import io.github.semserver.OutOfMemoryException;
+import io.github.semserver.QueueFullException;
 import io.github.semserver.ServerException;
 import java.time.Duration;
 import java.util.Arrays;
@@ -71,8 +72,9 @@ record Command(String verb, String id, Map<String, String> options) {
         if (failure instanceof ServerException e) {
             return "ServerError:" + e.code();
         }
-        if (failure instanceof NoPermitException e && e.retryAfter().isPresent()) {
-            return "NoPermit:" + e.retryAfter().get().toMillis();
+        if (failure instanceof NoPermitException e && !(e instanceof QueueFullException)) {
+            long retryAfter = e.retryAfter().map(Duration::toMillis).orElse(0L);
+            return "NoPermit:" + e.waitReason() + ":" + retryAfter;
         }
         return failure.getClass().getSimpleName().replace("Exception", "");
     }

@@ -76,8 +76,10 @@ def describe_error(error):
             return "OutOfMemory"
         case semserver.ServerError():
             return f"ServerError:{error.code}"
-        case semserver.NoPermitError() if error.retry_after is not None:
-            return f"NoPermit:{ms(error.retry_after)}"
+        case semserver.QueueFullError():
+            return "QueueFull"
+        case semserver.NoPermitError():
+            return f"NoPermit:{error.wait_reason}:{ms(error.retry_after or 0)}"
         case semserver.UnavailableError():
             return "Unavailable"
         case ValueError() | TypeError():

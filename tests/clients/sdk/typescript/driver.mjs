@@ -1,7 +1,7 @@
 // Calls the library on command. ../doc.go describes the protocol.
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { Client, NoPermitError, OutOfMemoryError, PermitLostError, ServerError } from "@semserver/client";
+import { Client, OutOfMemoryError, PermitLostError, ServerError } from "@semserver/client";
 
 const clients = new Map();
 const tasks = new Map();
@@ -23,10 +23,10 @@ async function runTask(id, task) {
 function resultOf(error) {
   if (error instanceof OutOfMemoryError) return "OutOfMemory";
   if (error instanceof ServerError) return `ServerError:${error.code}`;
-  if (error instanceof NoPermitError && error.retryAfterMs !== undefined) return `NoPermit:${error.retryAfterMs}`;
+  if (error.name === "NoPermitError") return `NoPermit:${error.waitReason}:${error.retryAfterMs ?? 0}`;
   if (error instanceof TypeError || error instanceof RangeError) return "Invalid";
   if (error.name === "AbortError") return "Canceled";
-  return error.name.replace(/^(NoPermit|QueueFull|Unavailable|PermitLost)Error$/, "$1");
+  return error.name.replace(/^(QueueFull|Unavailable|PermitLost)Error$/, "$1");
 }
 
 /** Returns a command that starts a task on a client. */

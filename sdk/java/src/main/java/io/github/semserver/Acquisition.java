@@ -2,7 +2,6 @@ package io.github.semserver;
 
 import io.github.semserver.Grant.GrantedLease;
 import io.github.semserver.Resp.ErrorReply;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -112,12 +111,11 @@ final class Acquisition {
             fail(exceptionOf(error));
         } else if (unconfirmed != null) {
             onRenewal(GrantedLease.parse((List<?>) outcome));
-        } else if (outcome instanceof List<?> fields) {
-            onGrant(Grant.parse(fields));
-        } else {
-            // Instead of null, the server replies with a time if it knows when a retry makes sense.
+        } else if (outcome instanceof List<?> fields && Refusal.matches(fields)) {
             unrefusedAttempts--;
-            onNoPermit(outcome == null ? null : Duration.ofMillis((Long) outcome));
+            onNoPermit(Refusal.parse(fields));
+        } else {
+            onGrant(Grant.parse((List<?>) outcome));
         }
     }
 
@@ -220,14 +218,13 @@ final class Acquisition {
         result.complete(Lease.start(session, request, holder, grant, sentAt, granted));
     }
 
-    private void onNoPermit(Duration retryAfter) {
+    private void onNoPermit(Refusal refusal) {
         // A timeout and a SEM.CANCEL get the same reply. Only its time tells them apart.
         boolean endedEarly = Millis.now() - sentAt < Millis.minusDrift(attemptWait);
         if (endedEarly) {
-            String message = "the wait for \"" + request.name() + "\" was canceled on the server";
-            fail(new NoPermitException(message, retryAfter));
+            fail(refusal.toException("the wait for \"" + request.name() + "\" was canceled on the server"));
         } else {
-            fail(timedOut(retryAfter));
+            fail(timedOut(refusal));
         }
     }
 
@@ -235,7 +232,7 @@ final class Acquisition {
         if (Millis.now() < deadline) {
             session.waits().add(this);
         } else {
-            fail(timedOut(null));
+            fail(timedOut(Refusal.NONE));
         }
     }
 
@@ -257,12 +254,8 @@ final class Acquisition {
         return session.commands().submit(Commands.Kind.CLEANUP, session.commandTimeout(), command);
     }
 
-    private NoPermitException timedOut(Duration retryAfter) {
-        String message = "no permit of \"" + request.name() + "\" was granted within " + timeout + " ms";
-        if (retryAfter != null) {
-            message += "; retry in " + retryAfter.toMillis() + " ms";
-        }
-        return new NoPermitException(message, retryAfter);
+    private NoPermitException timedOut(Refusal refusal) {
+        return refusal.toException("no permit of \"" + request.name() + "\" was granted within " + timeout + " ms");
     }
 
     private SemserverException exceptionOf(ErrorReply error) {

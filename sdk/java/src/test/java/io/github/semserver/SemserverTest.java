@@ -183,7 +183,7 @@ class SemserverTest extends TestWithServer {
         }
 
         Duration second = Duration.ofSeconds(1);
-        assertEquals(Optional.of(second), new NoPermitException("busy", second).retryAfter());
+        assertEquals(Optional.of(second), new NoPermitException("busy", "rate", second).retryAfter());
         assertEquals("CONFLICT", new ServerException("CONFLICT another capacity").code());
     }
 
