@@ -72,6 +72,9 @@
         <version>3.5.3</version>
         <configuration>
           <argLine>-XX:TieredStopAtLevel=1</argLine>
+          <environmentVariables>
+            <SEMSERVER_BIN>${project.basedir}/../../bin/semserver</SEMSERVER_BIN>
+          </environmentVariables>
           <properties>
             <configurationParameters>
               junit.jupiter.execution.parallel.enabled = true

@@ -11,9 +11,10 @@ import pytest
 import redis
 
 import semserver
+from semserver.testing import TestServer
 
 ROOT = Path(__file__).parents[3]
-BINARY = os.environ.get("SEMSERVER_BIN", ROOT / "bin" / "semserver")
+os.environ.setdefault("SEMSERVER_BIN", str(ROOT / "bin" / "semserver"))
 
 
 def eventually(condition, ignore=redis.RedisError):
@@ -65,19 +66,14 @@ def accepts_connections(port):
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-@contextmanager
-def running_server(directory, *flags):
-    """Run a server, and return its port."""
-    port = free_port()
-    with running([BINARY, "--listen", f"127.0.0.1:{port}", "--http", "", *flags], cwd=directory):
-        eventually(lambda: accepts_connections(port))
-        yield port
+def port_of(address):
+    return int(address.rpartition(":")[2])
 
 
 @pytest.fixture(scope="session")
-def port(tmp_path_factory):
-    with running_server(tmp_path_factory.mktemp("server")) as port:
-        yield port
+def port():
+    with TestServer() as server:
+        yield port_of(server.address)
 
 
 @pytest.fixture(autouse=True)

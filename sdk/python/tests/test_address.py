@@ -5,10 +5,11 @@ import traceback
 
 import pytest
 import redis
-from conftest import eventually, running_server
+from conftest import eventually, port_of
 
 from semserver import Client, ServerError
 from semserver._address import Address, Login, find_login, parse_addresses
+from semserver.testing import TestServer
 
 
 @pytest.mark.parametrize(
@@ -74,9 +75,9 @@ def test_each_connection_reads_the_password_file(tmp_path):
     file.write_text("old\n")
 
     with (
-        running_server(tmp_path, "--password-file", "server") as port,
-        Client(f"127.0.0.1:{port}", password_file=file) as client,
-        redis.Redis("127.0.0.1", port, password="new") as operator,
+        TestServer(f"--password-file={tmp_path / 'server'}") as server,
+        Client(server.address, password_file=file) as client,
+        redis.Redis("127.0.0.1", port_of(server.address), password="new") as operator,
     ):
         with pytest.raises(ServerError, match="WRONGPASS"):
             client.create("api", 1)
@@ -92,6 +93,6 @@ def test_each_connection_reads_the_password_file(tmp_path):
 def test_unix_socket():
     with tempfile.TemporaryDirectory() as directory:  # pytest's paths can be too long for a socket
         path = f"{directory}/sock"
-        with running_server(directory, "--unix", path), Client(path) as client:
+        with TestServer("--unix", path), Client(path) as client:
             client.create("api", 3)
             assert client.info("api").capacity == 3

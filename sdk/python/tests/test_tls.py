@@ -6,9 +6,10 @@ import ssl
 import subprocess
 
 import pytest
-from conftest import ROOT, running_server
+from conftest import ROOT, port_of
 
 from semserver import Client, SemserverError, UnavailableError
+from semserver.testing import TestServer
 
 
 @pytest.fixture(scope="module")
@@ -22,9 +23,9 @@ def directory(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def tls_port(directory):
-    flags = ["--tls-cert", "server.pem", "--tls-key", "server.key", "--tls-client-ca", "ca.pem"]
-    with running_server(directory, *flags) as port:
-        yield port
+    files = {"--tls-cert": "server.pem", "--tls-key": "server.key", "--tls-client-ca": "ca.pem"}
+    with TestServer(*(f"{flag}={directory / file}" for flag, file in files.items())) as server:
+        yield port_of(server.address)
 
 
 @pytest.fixture

@@ -30,7 +30,10 @@ export class NoPermitError extends SemserverError {
   /** How long a pause, a rate or a budget allows no grant, or undefined if the server does not know. */
   readonly retryAfterMs: number | undefined;
 
-  constructor(message?: string, options?: ErrorOptions & { waitReason?: WaitReason; retryAfterMs?: number | undefined }) {
+  constructor(
+    message?: string,
+    options?: ErrorOptions & { waitReason?: WaitReason; retryAfterMs?: number | undefined },
+  ) {
     super(message, options);
     this.waitReason = options?.waitReason ?? "none";
     this.retryAfterMs = options?.retryAfterMs;

@@ -45,6 +45,15 @@ test("require loads CommonJS", () => {
   assert.match(runFile("require.cjs", code), /dist\/cjs\/index.js\ntrue$/);
 });
 
+test("the test server loads in both forms, and does not keep its process alive", () => {
+  const work = `TestServer.start().then((server) => server.refuse("api")).then(() => console.log("refusing"));`;
+  assert.equal(runFile("testing.mjs", `import { TestServer } from "@semserver/client/testing"; ${work}`), "refusing");
+  assert.equal(
+    runFile("testing.cjs", `const { TestServer } = require("@semserver/client/testing"); ${work}`),
+    "refusing",
+  );
+});
+
 test("instanceof works on errors from the other form", () => {
   const code = `import assert from "node:assert/strict";
     import { createRequire } from "node:module";

@@ -1,11 +1,11 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
 import { type AddressInfo, connect, createServer, type ListenOptions, type Server } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { resolve } from "node:path";
 import { setTimeout } from "node:timers/promises";
+import { TestServer } from "@semserver/client/testing";
 import { Redis } from "ioredis";
+
+process.env.SEMSERVER_BIN ??= resolve("../../bin/semserver");
 
 /** Polls a condition, and throws if it is still false after 30 seconds. */
 export async function until(condition: () => Promise<unknown>): Promise<void> {
@@ -13,20 +13,12 @@ export async function until(condition: () => Promise<unknown>): Promise<void> {
   while (!(await condition())) await setTimeout(10, undefined, { signal });
 }
 
-/** Starts a real server. Its limits allow waits and leases that are too long for `setTimeout`. */
+/** Starts a real server. Its limits allow leases that are too long for `setTimeout`. */
 export async function startServer() {
-  const listener = createServer().listen(0, "127.0.0.1");
-  await once(listener, "listening");
-  const address = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
-  await once(listener.close(), "close");
-
-  const dir = await mkdtemp(join(tmpdir(), "semserver-"));
-  const flags = [`--listen=${address}`, `--data-dir=${dir}`, "--http=", "--max-lease=9000h"];
-  const child = spawn(process.env.SEMSERVER_BIN ?? "../../bin/semserver", flags, { stdio: "ignore" });
-  const admin = new Redis(address, { retryStrategy: () => 20 }).on("error", () => {});
-  await until(() => admin.call("SEM.PING").catch(() => false));
+  const server = await TestServer.start("--max-lease=9000h");
+  const admin = new Redis(server.address);
   return {
-    address,
+    address: server.address,
     admin,
     async info(name: string, field: string): Promise<unknown> {
       const fields = (await admin.call("SEM.INFO", name)) as unknown[];
@@ -34,9 +26,7 @@ export async function startServer() {
     },
     async stop(): Promise<void> {
       admin.disconnect();
-      child.kill("SIGKILL");
-      await once(child, "exit");
-      await rm(dir, { recursive: true });
+      await server.close();
     },
   };
 }

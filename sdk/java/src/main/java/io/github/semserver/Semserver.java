@@ -25,6 +25,9 @@ import javax.net.ssl.SSLContext;
  * {@link UnavailableException} if none is available. An interrupt ends the call, but does not take the command back.
  */
 public final class Semserver implements AutoCloseable {
+    /** The system property that replaces {@code SEMSERVER_ADDR}, which a JVM cannot change for itself. */
+    static final String ADDRESSES_PROPERTY = "semserver.addresses";
+
     private static final int PAGE_SIZE = 1000;
 
     private final Session session;
@@ -130,6 +133,11 @@ public final class Semserver implements AutoCloseable {
         session.close();
     }
 
+    /** Sends an idempotent command for which there is no method, and returns its reply. */
+    Object send(Object... arguments) throws InterruptedException {
+        return session.call(command(arguments));
+    }
+
     private Duration sendPause(String name, Duration duration, List<String> options) throws InterruptedException {
         long millis = Millis.requireAtLeast(0, duration, "duration");
         List<Object> command = command("SEM.PAUSE", name, millis);
@@ -212,7 +220,8 @@ public final class Semserver implements AutoCloseable {
         /**
          * Sets the servers, as {@code host[:port]}, {@code redis[s]://user:password@host[:port]} or the path of a Unix
          * socket. The default port is 7360, and each argument can be a comma-separated list.
-         * Without addresses, the client uses {@code SEMSERVER_ADDR}, or else 127.0.0.1.
+         * Without addresses, the client uses the system property {@code semserver.addresses}, or else
+         * {@code SEMSERVER_ADDR}, or else 127.0.0.1.
          *
          * @throws IllegalArgumentException if an address is invalid
          */
@@ -278,7 +287,7 @@ public final class Semserver implements AutoCloseable {
             Map<String, String> environment = System.getenv();
             List<Address> servers = addresses;
             if (servers.isEmpty()) {
-                String list = environment.getOrDefault("SEMSERVER_ADDR", "");
+                String list = System.getProperty(ADDRESSES_PROPERTY, environment.getOrDefault("SEMSERVER_ADDR", ""));
                 servers = Address.parseList(list.isBlank() ? "127.0.0.1" : list);
             }
 

@@ -108,7 +108,7 @@ class AsyncTest extends TestWithServer {
     /** On the I/O thread, each of these actions would wait for itself. */
     @Test
     void actionsMayBlockOnTheClient() throws Exception {
-        try (var proxy = new Proxy(server.port())) {
+        try (var proxy = new Proxy(serverPort())) {
             proxy.setRoundTrip(Duration.ofMillis(100)); // so that no stage is complete before its action is attached
             Semserver other = Semserver.create(proxy.address());
             DistributedSemaphore remote = other.semaphore(name);
@@ -124,7 +124,7 @@ class AsyncTest extends TestWithServer {
             assertEquals(1, afterFailure.get().inUse());
 
             var afterLoss = lost.onLost().thenRun(other::close);
-            server.revoke(lost);
+            server.revoke(name, lost.holder());
             lost.release();
             afterLoss.get();
             assertTrue(lost.isLost());
@@ -132,7 +132,7 @@ class AsyncTest extends TestWithServer {
     }
 
     private void awaitWaiters(int count) throws Exception {
-        TestServer.await(() -> client.info(name).waiters() == count);
+        await(() -> client.info(name).waiters() == count);
     }
 
     private static <T> T call(Callable<T> callable) {

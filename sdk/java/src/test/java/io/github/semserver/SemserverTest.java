@@ -96,7 +96,7 @@ class SemserverTest extends TestWithServer {
     void lossDoesNotHideExceptionOfBody() {
         var e = assertThrows(IOException.class, () -> {
             try (Permit permit = mutex.acquire()) {
-                server.revoke(permit);
+                server.revoke(name, permit.holder());
                 throw new IOException();
             }
         });
@@ -114,7 +114,7 @@ class SemserverTest extends TestWithServer {
                 thread.complete(Thread.currentThread().getName());
                 unblock.join();
             });
-            server.revoke(permit);
+            server.revoke(name, permit.holder());
             assertTrue(thread.get().startsWith("semserver"), thread.get());
             assertTrue(permit.toString().contains(permit.holder()));
             permit.release();
@@ -125,7 +125,7 @@ class SemserverTest extends TestWithServer {
     @Test
     void lossIsReportedWhileTimerThreadOfJdkIsBlocked() throws Exception {
         var unblock = new CompletableFuture<Void>();
-        try (var proxy = new Proxy(server.port());
+        try (var proxy = new Proxy(serverPort());
                 var other = Semserver.create(proxy.address())) {
             Permit permit = other.semaphore(name).lease(Duration.ofSeconds(1)).acquire();
             CompletableFuture.delayedExecutor(0, TimeUnit.SECONDS, Runnable::run)
@@ -222,13 +222,13 @@ class SemserverTest extends TestWithServer {
         try (var warnings = new Warnings(name)) {
             mutex.acquire().close();
             String holder = mutex.lease(Duration.ofSeconds(3)).acquire().holder();
-            TestServer.await(() -> {
+            await(() -> {
                 System.gc();
                 return !warnings.messages().isEmpty();
             });
 
             long renewals = client.info(name).counters().renewals();
-            TestServer.await(() -> client.info(name).counters().renewals() > renewals);
+            await(() -> client.info(name).counters().renewals() > renewals);
             assertEquals(1, warnings.messages().size());
             assertTrue(warnings.messages().get(0).contains(holder));
         }
@@ -237,7 +237,7 @@ class SemserverTest extends TestWithServer {
     @Test
     @Execution(ExecutionMode.CONCURRENT)
     void permitThatRunsOutInOutageIsFailingOpen() throws Exception {
-        try (var proxy = new Proxy(server.port());
+        try (var proxy = new Proxy(serverPort());
                 var other = Semserver.create(proxy.address());
                 Permit permit = other.semaphore(name)
                         .lease(Duration.ofSeconds(2))
@@ -269,7 +269,7 @@ class SemserverTest extends TestWithServer {
     @Execution(ExecutionMode.CONCURRENT)
     void slowRenewalCounts() throws Exception {
         Duration lease = Duration.ofSeconds(3);
-        try (var proxy = new Proxy(server.port());
+        try (var proxy = new Proxy(serverPort());
                 var other = Semserver.create(proxy.address());
                 Permit permit = other.semaphore(name).lease(lease).acquire()) {
             proxy.setRoundTrip(lease.multipliedBy(7).dividedBy(20));
@@ -282,7 +282,7 @@ class SemserverTest extends TestWithServer {
     @Execution(ExecutionMode.CONCURRENT)
     void grantsThatExpireInTransitDoNotExtendWait() throws Exception {
         Duration lease = Duration.ofMillis(200);
-        try (var proxy = new Proxy(server.port());
+        try (var proxy = new Proxy(serverPort());
                 var other = Semserver.create(proxy.address())) {
             proxy.setRoundTrip(lease);
             assertEquals(Optional.empty(), other.semaphore(name).lease(lease).tryAcquire(lease));
@@ -294,13 +294,13 @@ class SemserverTest extends TestWithServer {
     void grantsThatCrossCancellationsAreReleased() throws Exception {
         int tasks = 200;
         client.resize(name, 0);
-        try (var proxy = new Proxy(server.port());
+        try (var proxy = new Proxy(serverPort());
                 var other = Semserver.create(proxy.address())) {
             var futures = new ArrayList<CompletableFuture<Permit>>();
             for (int i = 0; i < tasks; i++) {
                 futures.add(other.semaphore(name).acquireAsync());
             }
-            TestServer.await(() -> client.info(name).waiters() == tasks);
+            await(() -> client.info(name).waiters() == tasks);
 
             proxy.setRoundTrip(Duration.ofSeconds(1));
             client.resize(name, tasks);
@@ -309,7 +309,7 @@ class SemserverTest extends TestWithServer {
                     future.join().releaseAsync();
                 }
             }
-            TestServer.await(() -> client.info(name).inUse() == 0);
+            await(() -> client.info(name).inUse() == 0);
         }
     }
 

@@ -34,11 +34,11 @@ class ThreadShortageTest extends TestWithServer {
 
         try {
             client.resize(name, tasks + 1);
-            TestServer.await(() -> client.info(name).inUse() == tasks + 1);
-            TestServer.await(() -> running.get() >= WorkerPool.MAX_THREADS);
+            await(() -> client.info(name).inUse() == tasks + 1);
+            await(() -> running.get() >= WorkerPool.MAX_THREADS);
 
             CompletableFuture<PermitLostException> loss = held.onLost();
-            server.revoke(held);
+            server.revoke(name, held.holder());
             held.release();
             loss.get();
             assertEquals(WorkerPool.MAX_THREADS, running.get());
