@@ -126,10 +126,7 @@ class Server:
         # The first command is queued before the socket opens, because a server can send a rejection unasked.
         first_reply = connection.call(self._auth_command() or ("SEM.PING",), urgent=True)
         try:
-            sock = await _open_socket(endpoint)
-            await asyncio.get_running_loop().create_connection(
-                lambda: connection, sock=sock, ssl=tls, server_hostname=self._address.host if tls else None
-            )
+            await self._open_transport(connection, endpoint, tls)
             if self._login is None:
                 await _expect(connection, first_reply, "PONG")
             else:
@@ -140,6 +137,16 @@ class Server:
             connection.close(UnavailableError("the handshake failed"))
             raise
         return connection
+
+    async def _open_transport(self, connection: Connection, endpoint: Endpoint, tls: ssl.SSLContext | None) -> None:
+        sock = await _open_socket(endpoint)
+        try:
+            await asyncio.get_running_loop().create_connection(
+                lambda: connection, sock=sock, ssl=tls, server_hostname=self._address.host if tls else None
+            )
+        except Exception:
+            sock.close()  # asyncio leaves it open if the TLS context raises before there is a transport
+            raise
 
     def _auth_command(self) -> Command | None:
         if self._login is None:
