@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -107,11 +108,11 @@ func TestAHalfCloseDoesNotSpeedUpTheGuessesOfASession(t *testing.T) {
 
 func TestStrangersDoNotReachTheBackend(t *testing.T) {
 	r := start(t, withPassword)
-	for _, cmd := range runnable(r.commands.list) {
-		words := append(strings.Split(cmd.fullName, "|"), "k", "1", "1")[:cmd.minArgs]
+	for _, cmd := range command.Runnable(r.commands.All()) {
+		words := append(strings.Split(cmd.FullName(), "|"), "k", "1", "1")[:max(cmd.Arity(), -cmd.Arity())]
 		got := r.dial(t).do(words...)
-		if !cmd.has(flagNoAuth) && !strings.Contains(got, "NOAUTH") {
-			t.Errorf("%s: got %q", cmd.fullName, got)
+		if !cmd.Has(command.NoAuth) && !strings.Contains(got, "NOAUTH") {
+			t.Errorf("%s: got %q", cmd.FullName(), got)
 		}
 	}
 	if calls := r.fake.batchSizes(); len(calls) > 0 {

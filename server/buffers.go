@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
 )
@@ -66,23 +67,23 @@ func (c *conn) releaseRows(rows int) {
 // for them. replies is the result of callBackend.
 //
 // The pages cannot go into the write buffer yet, because the replies before them may have to wait for the client.
-func (c *conn) encodePages(calls []call, replies []semaphore.Reply) {
+func (c *conn) encodePages(calls []command.Call, replies []semaphore.Reply) {
 	rows := 0
 	for i := range calls {
 		call := &calls[i]
-		if call.request == nil {
+		if call.Request == nil {
 			continue
 		}
 		reply := &replies[0]
 		replies = replies[1:]
-		if call.rows == 0 {
+		if call.Rows == 0 {
 			continue
 		}
 
 		c.pages = append(c.pages, c.out.Aside(func() { c.encodeReply(call, *reply) }))
 
 		reply.Value = nil // frees the rows
-		rows += call.rows
+		rows += call.Rows
 	}
 
 	if rows > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/backupfile"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -22,7 +23,6 @@ var (
 	errNoBackups = errorf("backup and restore are only available in cluster mode; " +
 		"in Redis mode, back up Redis itself, and save the settings with semctl export")
 	errNeedsAllGroups = semaphore.Errorf("NOPERM", "a restore replaces all groups, but the user may name only some; remove its %%G rules")
-	errNeedsAllKeys   = semaphore.Errorf("NOPERM", "this command concerns all semaphores, but the user may access only some; add ~*")
 	errTooManyBackups = semaphore.Errorf(semaphore.CodeBusy, "this server is already sending %d backups; retry later", maxBackups)
 )
 
@@ -44,14 +44,14 @@ type Backup interface {
 	Summary() backupfile.Summary
 }
 
-func backupCommands() []*command {
-	return []*command{
-		{name: "sem.backup", flags: flagAdmin | flagNoMulti, allKeys: acl.Read, handle: handleBackup,
-			summary: "Returns a backup of all semaphores and their holders, for semctl backup. Cluster mode only.",
-			reply:   "The backup, as one string."},
-		{name: "sem.restore", usage: "id chunk [FORCE]", flags: flagAdmin | flagNoMulti, allKeys: acl.Write, handle: handleRestore,
-			summary: "Loads the next chunk of a backup, for semctl restore. The last chunk replaces all semaphores. Cluster mode only.",
-			reply:   "0 if more chunks must follow, 1 if the restore is complete, or `INUSE` if permits are held and `FORCE` is not set."},
+func backupCommands() []*command.Spec {
+	return []*command.Spec{
+		{Name: "sem.backup", Flags: command.Admin | command.NoMulti, AllKeys: acl.Read, Handler: handleBackup,
+			Summary: "Returns a backup of all semaphores and their holders, for semctl backup. Cluster mode only.",
+			Reply:   "The backup, as one string."},
+		{Name: "sem.restore", Usage: "id chunk [FORCE]", Flags: command.Admin | command.NoMulti, AllKeys: acl.Write, Handler: handleRestore,
+			Summary: "Loads the next chunk of a backup, for semctl restore. The last chunk replaces all semaphores. Cluster mode only.",
+			Reply:   "0 if more chunks must follow, 1 if the restore is complete, or `INUSE` if permits are held and `FORCE` is not set."},
 	}
 }
 

@@ -80,7 +80,7 @@ func TestSlowBackupIsLimitedInTime(t *testing.T) {
 	r.mu.Unlock()
 	r.dial(t).send("SEM.BACKUP")
 
-	calls := r.commands.byName["sem.backup"].calls
+	calls := r.calls[r.commands.Find("sem.backup").Index()]
 	testutil.Until(t, "disconnected", func() bool { return metricValue(calls) == 1 && len(r.allConns()) == 0 })
 	r.awaitNoBackup(t)
 }
@@ -109,7 +109,7 @@ user group on >sesame ~* %G~team +@admin
 user admin on >sesame ~* +@admin`)
 	r := start(t, users, func(c *Config) { c.Backups = &fakeBackups{text: "a", times: 1} })
 
-	denied := "-" + errNeedsAllKeys.Error() + "\r\n"
+	denied := "-NOPERM this command concerns all semaphores, but the user may access only some; add ~*\r\n"
 	const backup = "$1\r\na\r\n"
 	const reachedHandler = "-ERR syntax error\r\n"
 	r.login(t, "tenant").send("SEM.BACKUP").want(denied).send("SEM.RESTORE id chunk NOW").want(denied)

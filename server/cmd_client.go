@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
 )
@@ -15,22 +16,22 @@ import (
 // maxClientNameBytes limits the names of a client and its library.
 const maxClientNameBytes = 256
 
-func clientCommand() *command {
+func clientCommand() *command.Spec {
 	const filters = "[ID client-id] [ADDR address] [LADDR address] [USER username] [TYPE type]"
-	return &command{name: "client", summary: "Manages connections.", subcommands: []*command{
-		{name: "id", handle: handleClientID, summary: "Returns the connection's ID."},
-		{name: "getname", handle: handleClientGetName, summary: "Returns the connection's name."},
-		{name: "setname", usage: "name", handle: handleClientSetName, summary: "Sets the connection's name, which labels its grants."},
-		{name: "setinfo", usage: "attribute value", handle: handleClientSetInfo, summary: "Sets LIB-NAME or LIB-VER."},
-		{name: "info", handle: handleClientInfo, summary: "Describes the connection."},
-		{name: "list", usage: filters, flags: flagAdmin, handle: handleClientList, summary: "Lists the connections to this server."},
-		{name: "kill", usage: "filter...", flags: flagAdmin, handle: handleClientKill,
-			summary: "Closes other connections, by address or by the filters of CLIENT LIST."},
-		{name: "unblock", usage: "client-id [TIMEOUT | ERROR]", flags: flagAdmin, handle: handleClientUnblock,
-			summary: "Ends a connection's wait with null or with UNBLOCKED."},
-		{name: "no-evict", usage: "state", flags: flagAdmin, handle: always(stream.OK), summary: "Has no effect."},
-		{name: "no-touch", usage: "state", handle: always(stream.OK), summary: "Has no effect."},
-		{name: "tracking", usage: "state [option...]", handle: always(stream.OK), summary: "Has no effect."},
+	return &command.Spec{Name: "client", Summary: "Manages connections.", Subcommands: []*command.Spec{
+		{Name: "id", Handler: handleClientID, Summary: "Returns the connection's ID."},
+		{Name: "getname", Handler: handleClientGetName, Summary: "Returns the connection's name."},
+		{Name: "setname", Usage: "name", Handler: handleClientSetName, Summary: "Sets the connection's name, which labels its grants."},
+		{Name: "setinfo", Usage: "attribute value", Handler: handleClientSetInfo, Summary: "Sets LIB-NAME or LIB-VER."},
+		{Name: "info", Handler: handleClientInfo, Summary: "Describes the connection."},
+		{Name: "list", Usage: filters, Flags: command.Admin, Handler: handleClientList, Summary: "Lists the connections to this server."},
+		{Name: "kill", Usage: "filter...", Flags: command.Admin, Handler: handleClientKill,
+			Summary: "Closes other connections, by address or by the filters of CLIENT LIST."},
+		{Name: "unblock", Usage: "client-id [TIMEOUT | ERROR]", Flags: command.Admin, Handler: handleClientUnblock,
+			Summary: "Ends a connection's wait with null or with UNBLOCKED."},
+		{Name: "no-evict", Usage: "state", Flags: command.Admin, Handler: always(stream.OK), Summary: "Has no effect."},
+		{Name: "no-touch", Usage: "state", Handler: always(stream.OK), Summary: "Has no effect."},
+		{Name: "tracking", Usage: "state [option...]", Handler: always(stream.OK), Summary: "Has no effect."},
 	}}
 }
 
@@ -59,7 +60,7 @@ func handleClientSetInfo(c *conn, args []string) (any, error) {
 	case "LIB-VER":
 		change = func(i *clientInfo) { i.libVersion = args[1] }
 	default:
-		return nil, errorf("Unrecognized option '%s'", truncate(args[0]))
+		return nil, errorf("Unrecognized option '%s'", command.Truncate(args[0]))
 	}
 	if err := checkClientName(args[0], args[1]); err != nil {
 		return nil, err
@@ -94,7 +95,7 @@ func (c *conn) describe() string {
 
 	lastCommand := ""
 	if cmd := c.lastCommand.Load(); cmd != nil {
-		lastCommand = cmd.fullName
+		lastCommand = cmd.FullName()
 	}
 
 	var line strings.Builder

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
 )
@@ -17,13 +18,13 @@ const (
 
 // clusterCommand describes CLUSTER, which presents the nodes as a Redis Cluster with one shard. The leader is the
 // master, so cluster clients connect to it directly. There are no redirects: every node executes every command.
-func clusterCommand() *command {
-	return &command{name: "cluster", summary: "Presents the nodes as a Redis Cluster.", subcommands: []*command{
-		{name: "slots", handle: withShard(clusterSlotsReply), summary: "Returns one slot range with the reachable nodes."},
-		{name: "shards", handle: withShard(clusterShardsReply), summary: "Returns one shard with all nodes."},
-		{name: "nodes", handle: withShard(clusterNodesReply), summary: "Returns one line per node."},
-		{name: "info", handle: withShard(clusterInfoReply), summary: "Returns the state of the cluster."},
-		{name: "myid", handle: withShard(clusterMyIDReply), summary: "Returns this node's ID in CLUSTER NODES."},
+func clusterCommand() *command.Spec {
+	return &command.Spec{Name: "cluster", Summary: "Presents the nodes as a Redis Cluster.", Subcommands: []*command.Spec{
+		{Name: "slots", Handler: withShard(clusterSlotsReply), Summary: "Returns one slot range with the reachable nodes."},
+		{Name: "shards", Handler: withShard(clusterShardsReply), Summary: "Returns one shard with all nodes."},
+		{Name: "nodes", Handler: withShard(clusterNodesReply), Summary: "Returns one line per node."},
+		{Name: "info", Handler: withShard(clusterInfoReply), Summary: "Returns the state of the cluster."},
+		{Name: "myid", Handler: withShard(clusterMyIDReply), Summary: "Returns this node's ID in CLUSTER NODES."},
 	}}
 }
 

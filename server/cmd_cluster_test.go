@@ -160,7 +160,7 @@ func TestClusterClientGoesToTheLeader(t *testing.T) {
 		}
 	}
 
-	if got := metricValue(nodes[0].commands.byName["sem.acquire"].calls); got != 6 {
+	if got := metricValue(nodes[0].calls[nodes[0].commands.Find("sem.acquire").Index()]); got != 6 {
 		t.Errorf("got %v of 6 requests at the leader", got)
 	}
 }
@@ -177,7 +177,7 @@ func TestClusterClientReadsFromReplicas(t *testing.T) {
 			t.Fatalf("info: got %v, %v, want the capacity 1", m, err)
 		}
 		for i, n := range nodes {
-			served[i] = metricValue(n.commands.byName["sem.info"].calls) > 0
+			served[i] = metricValue(n.calls[n.commands.Find("sem.info").Index()]) > 0
 		}
 	}
 	if slices.Contains(served, false) {

@@ -4,36 +4,37 @@ import (
 	"strings"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // commandCommand describes COMMAND. Cluster clients use it to find the key in a command, and redis-cli uses it
 // for hints and completion.
-func commandCommand() *command {
-	return &command{name: "command", handle: handleCommandInfo, summary: "Describes all commands.", subcommands: []*command{
-		{name: "count", handle: handleCommandCount, summary: "Returns the number of commands."},
-		{name: "info", usage: "[name...]", handle: handleCommandInfo, summary: "Returns the arity, flags and ACL categories of commands."},
-		{name: "docs", usage: "[name...]", handle: handleCommandDocs, summary: "Returns the documentation of commands."},
-		{name: "getkeys", usage: "command [arg...]", handle: handleCommandGetKeys, summary: "Extracts the key from a command."},
+func commandCommand() *command.Spec {
+	return &command.Spec{Name: "command", Handler: handleCommandInfo, Summary: "Describes all commands.", Subcommands: []*command.Spec{
+		{Name: "count", Handler: handleCommandCount, Summary: "Returns the number of commands."},
+		{Name: "info", Usage: "[name...]", Handler: handleCommandInfo, Summary: "Returns the arity, flags and ACL categories of commands."},
+		{Name: "docs", Usage: "[name...]", Handler: handleCommandDocs, Summary: "Returns the documentation of commands."},
+		{Name: "getkeys", Usage: "command [arg...]", Handler: handleCommandGetKeys, Summary: "Extracts the key from a command."},
 	}}
 }
 
-func handleCommandCount(c *conn, _ []string) (any, error) { return len(c.server.commands.list), nil }
+func handleCommandCount(c *conn, _ []string) (any, error) { return len(c.server.commands.All()), nil }
 
 func handleCommandInfo(c *conn, names []string) (any, error) {
-	return commandInfos(c.server.commands.named(names)), nil
+	return commandInfos(named(c.server.commands, names)), nil
 }
 
 func handleCommandDocs(c *conn, names []string) (any, error) {
-	return commandDocs(c.server.commands.named(names)), nil
+	return commandDocs(named(c.server.commands, names)), nil
 }
 
 func handleCommandGetKeys(c *conn, words []string) (any, error) {
-	cmd, rest, err := c.server.commands.lookup(toArgs(words))
+	cmd, rest, err := c.server.commands.Lookup(command.Words(words...))
 	switch {
 	case cmd == nil:
 		return nil, errorf("Invalid command specified")
-	case cmd.keyAccess == 0:
+	case cmd.KeyAccess() == 0:
 		return nil, errorf("The command has no key arguments")
 	case err != nil:
 		return nil, errorf("Invalid number of arguments specified for command")
@@ -43,52 +44,37 @@ func handleCommandGetKeys(c *conn, words []string) (any, error) {
 }
 
 // named returns a command or nil for each name. Without names, it returns all commands.
-func (t *commandTable) named(names []string) (commands []*command) {
+func named(t *command.Table, names []string) (commands []*command.Spec) {
 	if len(names) == 0 {
-		return t.list
+		return t.All()
 	}
 	for _, name := range names {
-		commands = append(commands, t.byName[strings.ToLower(name)])
+		commands = append(commands, t.Find(strings.ToLower(name)))
 	}
 	return commands
 }
 
 // commandInfos returns the reply to COMMAND INFO, which has null for a nil command.
-func commandInfos(commands []*command) stream.Array {
+func commandInfos(commands []*command.Spec) stream.Array {
 	infos := make(stream.Array, len(commands))
 	for i, c := range commands {
 		if c == nil {
 			continue
 		}
 
-		// A negative arity means "at least".
-		arity := c.minArgs
-		if c.variadic {
-			arity = -arity
-		}
-		flags := namesIf([]condition{
-			{"write", c.has(flagWrite)},
-			{"readonly", c.has(flagReadonly)},
-			{"blocking", c.has(flagBlocking)},
-			{"fast", c.has(flagFast)},
-			{"admin", c.has(flagAdmin)},
-			{"pubsub", c.has(flagPubsub)},
-			{"no_auth", c.has(flagNoAuth)},
-			{"no_multi", c.has(flagNoMulti)},
-		})
-		keyIndex := oneIf(c.keyAccess != 0)
+		keyIndex := oneIf(c.KeyAccess() != 0)
 
 		infos[i] = stream.Array{
-			c.fullName,
-			arity,
-			statusSet(flags),
+			c.FullName(),
+			c.Arity(),
+			statusSet(c.FlagNames()),
 			keyIndex, // the first key
 			keyIndex, // the last key
 			keyIndex, // the step between keys
-			statusSet(c.categories()),
+			statusSet(c.Categories()),
 			stream.Array{}, // tips
-			keySpecs(c.keyAccess),
-			commandInfos(c.subcommands),
+			keySpecs(c.KeyAccess()),
+			commandInfos(c.Subcommands),
 		}
 	}
 	return infos
@@ -113,38 +99,45 @@ func keySpecs(access acl.Access) stream.Array {
 	}}
 }
 
-func commandDocs(commands []*command) (docs stream.Map) {
+func commandDocs(commands []*command.Spec) (docs stream.Map) {
 	for _, c := range commands {
 		if c == nil {
 			continue
 		}
-		doc := stream.Map{"summary", c.summary, "since", "1.0.0", "group", c.group}
-		if c.args != nil {
-			doc = append(doc, "arguments", argDocs(c.args))
+		doc := stream.Map{"summary", c.Summary, "since", "1.0.0", "group", c.Group()}
+		if c.Args() != nil {
+			doc = append(doc, "arguments", argDocs(c.Args()))
 		}
-		if c.subcommands != nil {
-			doc = append(doc, "subcommands", commandDocs(c.subcommands))
+		if c.Subcommands != nil {
+			doc = append(doc, "subcommands", commandDocs(c.Subcommands))
 		}
-		docs = append(docs, c.fullName, doc)
+		docs = append(docs, c.FullName(), doc)
 	}
 	return docs
 }
 
-func argDocs(specs []argSpec) (docs stream.Array) {
+func argDocs(specs []command.Arg) (docs stream.Array) {
 	for _, s := range specs {
-		doc := stream.Map{"name", s.name, "type", s.kind}
-		if s.children != nil {
-			doc = append(doc, "arguments", argDocs(s.children))
-		} else if s.kind != "pure-token" {
-			doc = append(doc, "display_text", s.name)
+		doc := stream.Map{"name", s.Name, "type", s.Kind}
+		if s.Children != nil {
+			doc = append(doc, "arguments", argDocs(s.Children))
+		} else if s.Kind != "pure-token" {
+			doc = append(doc, "display_text", s.Name)
 		}
-		if s.keyword != "" {
-			doc = append(doc, "token", s.keyword)
+		if s.Keyword != "" {
+			doc = append(doc, "token", s.Keyword)
 		}
-		if s.kind == "key" {
+		if s.Kind == "key" {
 			doc = append(doc, "key_spec_index", 0)
 		}
-		flags := namesIf([]condition{{"optional", s.optional}, {"multiple", s.multiple}})
+
+		var flags []string
+		if s.Optional {
+			flags = append(flags, "optional")
+		}
+		if s.Multiple {
+			flags = append(flags, "multiple")
+		}
 		if flags != nil {
 			doc = append(doc, "flags", statusSet(flags))
 		}

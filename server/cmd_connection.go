@@ -4,26 +4,27 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // redisVersion is the version that HELLO and INFO report. Clients use it to detect features.
 const redisVersion = "7.4.0"
 
-func connectionCommands() []*command {
-	const anyTime = flagNoAuth | flagSubscriberMode | flagNoQueue
-	return []*command{
-		{name: "auth", usage: "[username] password", flags: flagFast | flagNoAuth | flagNoMulti, handle: handleAuth,
-			summary: "Authenticates the connection."},
-		{name: "hello", usage: "[protover [AUTH username password] [SETNAME name]]", flags: flagFast | flagNoAuth | flagNoMulti,
-			handle: handleHello, summary: "Selects RESP2 or RESP3."},
-		{name: "ping", usage: "[message]", flags: flagFast | flagSubscriberMode, handle: handlePing, summary: "Returns PONG or the message."},
-		{name: "echo", usage: "message", flags: flagFast, handle: handleEcho, summary: "Returns the message."},
-		{name: "quit", flags: flagFast | anyTime, handle: handleQuit, summary: "Closes the connection."},
-		{name: "reset", flags: flagFast | anyTime, handle: handleReset, summary: "Resets the connection."},
-		{name: "select", usage: "index", flags: flagFast, handle: handleSelect, summary: "Accepts database 0 only."},
-		{name: "readonly", flags: flagFast, handle: always(stream.OK), summary: "Has no effect."},
-		{name: "readwrite", flags: flagFast, handle: always(stream.OK), summary: "Has no effect."},
+func connectionCommands() []*command.Spec {
+	const anyTime = command.NoAuth | command.SubscriberMode | command.NoQueue
+	return []*command.Spec{
+		{Name: "auth", Usage: "[username] password", Flags: command.Fast | command.NoAuth | command.NoMulti, Handler: handleAuth,
+			Summary: "Authenticates the connection."},
+		{Name: "hello", Usage: "[protover [AUTH username password] [SETNAME name]]", Flags: command.Fast | command.NoAuth | command.NoMulti,
+			Handler: handleHello, Summary: "Selects RESP2 or RESP3."},
+		{Name: "ping", Usage: "[message]", Flags: command.Fast | command.SubscriberMode, Handler: handlePing, Summary: "Returns PONG or the message."},
+		{Name: "echo", Usage: "message", Flags: command.Fast, Handler: handleEcho, Summary: "Returns the message."},
+		{Name: "quit", Flags: command.Fast | anyTime, Handler: handleQuit, Summary: "Closes the connection."},
+		{Name: "reset", Flags: command.Fast | anyTime, Handler: handleReset, Summary: "Resets the connection."},
+		{Name: "select", Usage: "index", Flags: command.Fast, Handler: handleSelect, Summary: "Accepts database 0 only."},
+		{Name: "readonly", Flags: command.Fast, Handler: always(stream.OK), Summary: "Has no effect."},
+		{Name: "readwrite", Flags: command.Fast, Handler: always(stream.OK), Summary: "Has no effect."},
 		clientCommand(),
 		commandCommand(),
 	}
@@ -81,7 +82,7 @@ func parseHello(args []string, current *clientInfo) (helloRequest, error) {
 			hello.name = options[1]
 			options = options[2:]
 		default:
-			return hello, errorf("Syntax error in HELLO option '%s'", truncate(options[0]))
+			return hello, errorf("Syntax error in HELLO option '%s'", command.Truncate(options[0]))
 		}
 	}
 	return hello, checkClientName("Client names", hello.name)
@@ -121,7 +122,7 @@ func handleHello(c *conn, args []string) (any, error) {
 func handlePing(c *conn, args []string) (any, error) {
 	switch {
 	case len(args) > 1:
-		return nil, errWrongArity("ping")
+		return nil, command.ArityError("ping")
 	case c.inSubscriberMode():
 		return stream.Array{"pong", strings.Join(args, "")}, nil
 	case len(args) == 1:

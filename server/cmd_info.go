@@ -163,8 +163,8 @@ func (s *Server) clusterInfo() []Field {
 
 func (s *Server) statsInfo() []Field {
 	var commands int64
-	for _, cmd := range s.commands.list {
-		commands += metricValue(cmd.calls)
+	for _, calls := range s.calls {
+		commands += metricValue(calls)
 	}
 	return []Field{
 		field("total_connections_received", s.lastConnID.Load()),

@@ -6,27 +6,28 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/server/internal/stream"
 )
 
-func nodeCommand() *command {
-	return &command{name: "sem.node", summary: "Manages the nodes in cluster mode.", subcommands: []*command{
-		{name: "list", flags: flagAdmin, handle: handleNodeList,
-			summary: "Lists the nodes of the cluster, sorted by label.",
-			reply:   "One map per node: id, label, address, role, voter, self, client_address, applied_index (-1 if unknown), reachable, version, uptime_ms, and lag in log entries behind the leader. The last two are null if unknown."},
-		{name: "add", usage: "address", flags: flagAdmin, handle: withClusterAdmin((*Server).addNode),
-			summary: "Adds the empty node at this peer address.",
-			reply:   "The node's ID."},
-		{name: "remove", usage: "node", flags: flagAdmin, handle: withClusterAdmin((*Server).removeNode),
-			summary: "Removes a node, given by ID or label.",
-			reply:   "1, or 0 if there is no such node."},
-		{name: "transfer", usage: "[node]", flags: flagAdmin, handle: withClusterAdmin((*Server).transferLeadership),
-			summary: "Transfers leadership to the given node, or to the best candidate.",
-			reply:   "`OK`"},
-		{name: "snapshot", flags: flagAdmin, handle: withClusterAdmin((*Server).snapshot),
-			summary: "Compacts this node's log now, which shortens its next start. This is not a backup.",
-			reply:   "`OK`"},
+func nodeCommand() *command.Spec {
+	return &command.Spec{Name: "sem.node", Summary: "Manages the nodes in cluster mode.", Subcommands: []*command.Spec{
+		{Name: "list", Flags: command.Admin, Handler: handleNodeList,
+			Summary: "Lists the nodes of the cluster, sorted by label.",
+			Reply:   "One map per node: id, label, address, role, voter, self, client_address, applied_index (-1 if unknown), reachable, version, uptime_ms, and lag in log entries behind the leader. The last two are null if unknown."},
+		{Name: "add", Usage: "address", Flags: command.Admin, Handler: withClusterAdmin((*Server).addNode),
+			Summary: "Adds the empty node at this peer address.",
+			Reply:   "The node's ID."},
+		{Name: "remove", Usage: "node", Flags: command.Admin, Handler: withClusterAdmin((*Server).removeNode),
+			Summary: "Removes a node, given by ID or label.",
+			Reply:   "1, or 0 if there is no such node."},
+		{Name: "transfer", Usage: "[node]", Flags: command.Admin, Handler: withClusterAdmin((*Server).transferLeadership),
+			Summary: "Transfers leadership to the given node, or to the best candidate.",
+			Reply:   "`OK`"},
+		{Name: "snapshot", Flags: command.Admin, Handler: withClusterAdmin((*Server).snapshot),
+			Summary: "Compacts this node's log now, which shortens its next start. This is not a backup.",
+			Reply:   "`OK`"},
 	}}
 }
 
@@ -82,7 +83,7 @@ func withClusterAdmin(operation func(*Server, context.Context, []string) (any, e
 
 func (s *Server) addNode(ctx context.Context, args []string) (any, error) {
 	if _, _, ok := splitAddress(args[0]); !ok {
-		return nil, errorf("address '%s' is not host:port", escape(args[0]))
+		return nil, errorf("address '%s' is not host:port", command.Escape(args[0]))
 	}
 	return s.cfg.ClusterAdmin.Add(ctx, args[0])
 }
@@ -97,7 +98,7 @@ func (s *Server) removeNode(ctx context.Context, args []string) (any, error) {
 
 func (s *Server) transferLeadership(ctx context.Context, args []string) (any, error) {
 	if len(args) > 1 {
-		return nil, errWrongArity("sem.node|transfer")
+		return nil, command.ArityError("sem.node|transfer")
 	}
 	if len(args) == 0 {
 		return stream.OK, s.cfg.ClusterAdmin.Transfer(ctx, "")
@@ -138,7 +139,7 @@ func (s *Server) resolveNode(name string) (string, error) {
 	case 1:
 		return ids[0], nil
 	}
-	return "", errorf("label '%s' is ambiguous; use one of the IDs %s", escape(name), strings.Join(ids, ", "))
+	return "", errorf("label '%s' is ambiguous; use one of the IDs %s", command.Escape(name), strings.Join(ids, ", "))
 }
 
 // splitAddress parses host:port. Both parts are required.

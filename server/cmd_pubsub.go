@@ -3,6 +3,7 @@ package server
 import (
 	"slices"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
 )
@@ -11,11 +12,11 @@ import (
 const maxSubscriptions = 128
 
 // pubsubCommands exist because some client libraries subscribe when they connect.
-func pubsubCommands() []*command {
-	const flags = flagPubsub | flagSubscriberMode | flagNoMulti
-	return []*command{
-		{name: "subscribe", usage: "channel...", flags: flags, handle: handleSubscribe, summary: "Subscribes to channels. Nothing is ever published."},
-		{name: "unsubscribe", usage: "[channel...]", flags: flags, handle: handleUnsubscribe, summary: "Unsubscribes from channels."},
+func pubsubCommands() []*command.Spec {
+	const flags = command.Pubsub | command.SubscriberMode | command.NoMulti
+	return []*command.Spec{
+		{Name: "subscribe", Usage: "channel...", Flags: flags, Handler: handleSubscribe, Summary: "Subscribes to channels. Nothing is ever published."},
+		{Name: "unsubscribe", Usage: "[channel...]", Flags: flags, Handler: handleUnsubscribe, Summary: "Unsubscribes from channels."},
 	}
 }
 

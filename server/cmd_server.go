@@ -6,24 +6,25 @@ import (
 	"strings"
 	"time"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/server/internal/stream"
 )
 
-func serverCommands() []*command {
-	return []*command{
-		{name: "info", usage: "[section...]", flags: flagDangerous, handle: handleInfo, summary: "Returns the server's state and counters."},
-		{name: "config", summary: "Reads the configuration.", subcommands: []*command{
-			{name: "get", usage: "pattern...", flags: flagAdmin, handle: handleConfigGet, summary: "Returns the Redis parameters that clients read."},
+func serverCommands() []*command.Spec {
+	return []*command.Spec{
+		{Name: "info", Usage: "[section...]", Flags: command.Dangerous, Handler: handleInfo, Summary: "Returns the server's state and counters."},
+		{Name: "config", Summary: "Reads the configuration.", Subcommands: []*command.Spec{
+			{Name: "get", Usage: "pattern...", Flags: command.Admin, Handler: handleConfigGet, Summary: "Returns the Redis parameters that clients read."},
 		}},
-		{name: "acl", summary: "Manages users.", subcommands: []*command{
-			{name: "whoami", handle: handleACLWhoAmI, summary: "Returns the connection's user."},
-			{name: "load", flags: flagAdmin, handle: handleACLLoad, summary: "Reloads the ACL file or password file."},
+		{Name: "acl", Summary: "Manages users.", Subcommands: []*command.Spec{
+			{Name: "whoami", Handler: handleACLWhoAmI, Summary: "Returns the connection's user."},
+			{Name: "load", Flags: command.Admin, Handler: handleACLLoad, Summary: "Reloads the ACL file or password file."},
 		}},
-		{name: "time", flags: flagFast, handle: handleTime, summary: "Returns the server's time."},
-		{name: "role", flags: flagFast | flagAdmin, handle: always(stream.Array{"master", 0, stream.Array{}}), summary: "Returns master on every node."},
-		{name: "get", usage: "key", flags: flagReadonly | flagFast, handle: handleGet,
-			summary: "Returns null for the key that StackExchange.Redis reads when it connects, and fails for all others."},
+		{Name: "time", Flags: command.Fast, Handler: handleTime, Summary: "Returns the server's time."},
+		{Name: "role", Flags: command.Fast | command.Admin, Handler: always(stream.Array{"master", 0, stream.Array{}}), Summary: "Returns master on every node."},
+		{Name: "get", Usage: "key", Flags: command.Readonly | command.Fast, Handler: handleGet,
+			Summary: "Returns null for the key that StackExchange.Redis reads when it connects, and fails for all others."},
 		clusterCommand(),
 	}
 }
@@ -34,7 +35,7 @@ const tieBreakerKey = "__Booksleeve_TieBreak"
 // handleGet fails for other keys. To an application that has connected by mistake, null would look like a cache miss.
 func handleGet(_ *conn, args []string) (any, error) {
 	if args[0] != tieBreakerKey {
-		return nil, errUnknownCommand([][]byte{[]byte("GET"), []byte(args[0])})
+		return nil, command.UnknownError(command.Words("GET", args[0]))
 	}
 	return nil, nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
 )
@@ -15,12 +16,12 @@ const maxTransactionRows = maxRowsInProgress
 // argOverhead is the memory that a queued argument needs in addition to its text.
 const argOverhead = 24
 
-func transactionCommands() []*command {
-	return []*command{
-		{name: "multi", flags: flagFast | flagNoQueue, handle: handleMulti, summary: "Starts a transaction."},
-		{name: "exec", flags: flagNoQueue, handle: handleExec, summary: "Executes the transaction."},
-		{name: "discard", flags: flagFast | flagNoQueue | flagNoACL, handle: handleDiscard, summary: "Discards the transaction."},
-		{name: "unwatch", flags: flagFast, handle: always(stream.OK), summary: "Has no effect."},
+func transactionCommands() []*command.Spec {
+	return []*command.Spec{
+		{Name: "multi", Flags: command.Fast | command.NoQueue, Handler: handleMulti, Summary: "Starts a transaction."},
+		{Name: "exec", Flags: command.NoQueue, Handler: handleExec, Summary: "Executes the transaction."},
+		{Name: "discard", Flags: command.Fast | command.NoQueue | command.NoACL, Handler: handleDiscard, Summary: "Discards the transaction."},
+		{Name: "unwatch", Flags: command.Fast, Handler: always(stream.OK), Summary: "Has no effect."},
 	}
 }
 
@@ -33,7 +34,7 @@ type transaction struct {
 	failed   bool       // a command was rejected, so EXEC fails
 }
 
-func (c *conn) queueInTransaction(call *call, args [][]byte) {
+func (c *conn) queueInTransaction(call *command.Call, args [][]byte) {
 	tx := c.tx
 
 	// Copy args, because they point into the read buffer, which the next read overwrites.
@@ -44,7 +45,7 @@ func (c *conn) queueInTransaction(call *call, args [][]byte) {
 		memory += len(arg) + argOverhead
 		tx.bytes += len(arg)
 	}
-	tx.rows += call.rows
+	tx.rows += call.Rows
 
 	switch {
 	case len(tx.commands) == semaphore.MaxBatch || tx.bytes > stream.MaxCommandBytes:
@@ -62,8 +63,8 @@ func (c *conn) queueInTransaction(call *call, args [][]byte) {
 
 // failTransaction makes the current transaction fail, if there is one, because cmd was rejected with err. It
 // returns the error for the client. As in Redis, a rejected EXEC also ends the transaction.
-func (c *conn) failTransaction(cmd *command, err error) error {
-	if cmd != nil && cmd.name == "exec" {
+func (c *conn) failTransaction(cmd *command.Spec, err error) error {
+	if cmd != nil && cmd.Name == "exec" {
 		c.tx = nil
 		reason := strings.TrimPrefix(err.Error(), "ERR ")
 		return semaphore.Errorf(errExecAborted.Code, "Transaction discarded because of: %s", reason)
@@ -106,21 +107,21 @@ func handleExec(c *conn, _ []string) (any, error) {
 	defer func() { c.execMemory = 0 }()
 
 	// Prepare the commands again, because permissions may have changed since they were queued.
-	calls := make([]call, len(tx.commands))
+	calls := make([]command.Call, len(tx.commands))
 	errs := make([]error, len(tx.commands))
 	rows := 0
 	for i, args := range tx.commands {
 		call := &calls[i]
 		errs[i] = c.prepare(call, args)
 		if errs[i] != nil {
-			call.request = nil // callBackend skips it
+			call.Request = nil // callBackend skips it
 			continue
 		}
-		rows += call.rows
+		rows += call.Rows
 
 		// Like Redis's blocking commands, SEM.ACQUIRE does not block inside a transaction.
-		if call.mayWait {
-			call.disableWait(nil)
+		if call.MayWait {
+			call.DisableWait(nil)
 		}
 	}
 
@@ -138,8 +139,8 @@ func handleExec(c *conn, _ []string) (any, error) {
 		switch {
 		case errs[i] != nil:
 			c.writeError(errs[i])
-		case call.request != nil:
-			c.server.metrics.countImmediate(call.request, replies[0])
+		case call.Request != nil:
+			c.server.metrics.countImmediate(call.Request, replies[0])
 			c.writeReply(call, replies[0])
 			replies = replies[1:]
 		default:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/testing/redisd"
 )
 
@@ -28,7 +29,8 @@ func TestCommandInfoMatchesRedis(t *testing.T) {
 	}
 	// GET is not in @string. The arity of the others varies between Redis versions.
 	exceptions := []string{"get", "quit", "command|getkeys"}
-	for name := range newCommandTable().byName {
+	for _, permission := range newCommandTable().Permissions() {
+		name := permission.Name
 		if got, want := describe(ours, name), describe(theirs, name); want != "" && got != want && !slices.Contains(exceptions, name) {
 			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
@@ -36,15 +38,16 @@ func TestCommandInfoMatchesRedis(t *testing.T) {
 }
 
 func TestEveryCommandIsComplete(t *testing.T) {
-	for name, c := range newCommandTable().byName {
-		if c.summary == "" || c.name != strings.ToLower(c.name) || len(c.name) >= maxKeywordBytes {
-			t.Errorf("%s: want a summary and a short lower-case name", name)
+	table := newCommandTable()
+	for _, c := range command.Runnable(table.All()) {
+		if c.Summary == "" {
+			t.Errorf("%s has no summary", c.FullName())
 		}
-		if c.subcommands == nil && (c.parse == nil) == (c.handle == nil) {
-			t.Errorf("%s: want either a parser or a handler", name)
+		if found, _, _ := table.Lookup(command.Words(strings.Split(c.FullName(), "|")...)); found != c {
+			t.Errorf("%s is not found; it needs a short lower-case name", c.FullName())
 		}
-		if c.privileged != nil && !slices.Contains(c.options, c.privileged.option) {
-			t.Errorf("%s: %s is missing from the usage", name, c.privileged.option)
+		if _, ok := c.Handler.(handler); !ok && c.Handler != nil {
+			t.Errorf("%s has a handler of type %T", c.FullName(), c.Handler)
 		}
 	}
 }

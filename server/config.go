@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -14,15 +15,10 @@ import (
 type Config struct {
 	// Limits are enforced and validated by the backend. The server only reports them in INFO.
 	Limits semaphore.Limits
-	// MaxWait is the longest WAIT that may block a connection. It does not apply with ASYNC.
-	MaxWait time.Duration
-	// MaxLease is the longest LEASE that a client may request.
-	MaxLease time.Duration
-	// RejectPersist makes MaxLease apply to every grant, by rejecting PERSIST.
-	RejectPersist bool
+	command.Bounds
 	// Templates give their settings to the semaphores that SEM.ACQUIRE creates. The first matching rule applies.
 	// [Server.SetTemplates] replaces them.
-	Templates []TemplateRule
+	Templates []command.TemplateRule
 
 	// Users controls authentication and permissions. If nil, every client may run every command.
 	Users *Users
@@ -79,8 +75,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Limits:           semaphore.DefaultLimits(),
-		MaxWait:          time.Hour,
-		MaxLease:         24 * time.Hour,
+		Bounds:           command.Bounds{MaxWait: time.Hour, MaxLease: 24 * time.Hour},
 		Protected:        true,
 		MaxClients:       20_000,
 		HandshakeTimeout: 30 * time.Second,
@@ -110,7 +105,7 @@ func (c Config) Validate() error {
 	if c.Limits.DefaultLease > c.MaxLease {
 		return fmt.Errorf("--default-lease %v is longer than --max-lease %v", c.Limits.DefaultLease, c.MaxLease)
 	}
-	return c.checkTemplates()
+	return c.CheckTemplates(c.Templates)
 }
 
 func checkRange[T cmp.Ordered](name string, value, low, high T) error {

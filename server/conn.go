@@ -10,6 +10,7 @@ import (
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
@@ -34,7 +35,7 @@ type conn struct {
 	pending    *list.Element  // this connection's entry in Server.pending; nil once it is established
 	users      *userSet       // the version of the users that refreshUser saw last
 	user       *acl.User      // the client's user. Invariant: it belongs to users.
-	parser     parser
+	parser     command.Parser
 	requests   []semaphore.Request // scratch space for callBackend
 	tx         *transaction        // nil outside MULTI
 	execMemory int                 // the memory of the transaction that EXEC is executing, or 0
@@ -45,7 +46,7 @@ type conn struct {
 	//
 	// Invariant: the batch is executed before any later command writes a reply, so replies keep the order of
 	// commands.
-	batch         []call
+	batch         []command.Call
 	batchRequests int // the calls in the batch, other than polls
 	batchBytes    int // the size of the batch's commands on the wire
 	gatherer      gatherer
@@ -64,7 +65,7 @@ type conn struct {
 	waits       waitSet
 	info        atomic.Pointer[clientInfo]
 	blocked     atomic.Pointer[blockedCall] // nil unless a blocking SEM.ACQUIRE is running
-	lastCommand atomic.Pointer[command]
+	lastCommand atomic.Pointer[command.Spec]
 }
 
 // clientInfo is the state that CLIENT LIST shows. Other goroutines read it, so updateInfo replaces it with a changed
@@ -86,7 +87,7 @@ func (s *Server) newConn(sock *socket.Conn) *conn {
 		localAddr:  formatAddr(sock.LocalAddr()),
 		created:    time.Now(),
 		stream:     stream.New(sock, &s.streams),
-		parser:     parser{server: s},
+		parser:     command.NewParser(&s.cfg.Bounds, &s.templates),
 		users:      s.users.current.Load(),
 		woken:      make(chan struct{}, 1),
 	}
@@ -268,8 +269,7 @@ func (c *conn) updateInfo(change func(*clientInfo)) {
 	c.info.Store(&info)
 
 	c.out.SetRESP3(info.protocol == 3)
-	c.parser.user = info.login.user
-	c.parser.label = c.identity().Label()
+	c.parser.SetClient(c.identity())
 }
 
 // formatAddr returns host:port, or "unix" for the unnamed end of a Unix socket.

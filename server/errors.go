@@ -1,9 +1,6 @@
 package server
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -13,8 +10,6 @@ var (
 	errHelloNoAuth = semaphore.Errorf("NOAUTH", "HELLO must be called with the client already authenticated, otherwise the "+
 		"HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	errWrongPass       = semaphore.Errorf("WRONGPASS", "invalid username-password pair or user is disabled.")
-	errNoKeyPermission = semaphore.Errorf("NOPERM", "this user has no permissions to access one of the keys used as arguments")
-	errGroupRequired   = semaphore.Errorf("NOPERM", "this user must name a GROUP")
 	errNoProto         = semaphore.Errorf("NOPROTO", "unsupported protocol version")
 	errExecAborted     = semaphore.Errorf("EXECABORT", "Transaction discarded because of previous errors.")
 	errNoPassword      = errorf("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
@@ -41,49 +36,6 @@ func errorf(format string, args ...any) error {
 	return semaphore.Errorf(semaphore.CodeInvalid, format, args...)
 }
 
-func errWrongArity(command string) error {
-	return errorf("wrong number of arguments for '%s' command", command)
-}
-
-func errNoCommandPermission(command string) error {
-	return semaphore.Errorf("NOPERM", "this user has no permissions to run the '%s' command", command)
-}
-
-func errNoGroupPermission(group string) error {
-	if group == "" {
-		return errGroupRequired
-	}
-	return semaphore.Errorf("NOPERM", "this user has no permissions to use the group '%s'", escape(group))
-}
-
 func errSubscriberMode(command string) error {
 	return errorf("Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", command)
-}
-
-// errUnknownCommand starts with Redis's wording, which client libraries match on. The rest is for a user who takes
-// this server for Redis.
-func errUnknownCommand(args [][]byte) error {
-	quoted := ""
-	for _, arg := range args[1:] {
-		if room := maxQuotedBytes - len(quoted); room > 0 {
-			quoted += "'" + truncate(arg[:min(len(arg), room)]) + "' "
-		}
-	}
-	const hint = "this is semserver, which has semaphores and none of Redis's data types; see SEM.HELP"
-	return errorf("unknown command '%s', with args beginning with: %s(%s)", truncate(args[0]), quoted, hint)
-}
-
-// maxQuotedBytes limits how much of a client's input an error repeats.
-const maxQuotedBytes = 128
-
-// truncate shortens input for an error as Redis does: at a NUL byte or at maxQuotedBytes.
-func truncate[T string | []byte](input T) string {
-	s, _, _ := strings.Cut(string(input[:min(len(input), maxQuotedBytes)]), "\x00")
-	return s
-}
-
-// escape shortens input for an error, and escapes unprintable characters.
-func escape(input string) string {
-	quoted := fmt.Sprintf("%.*q", maxQuotedBytes, input)
-	return quoted[1 : len(quoted)-1]
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
 )
@@ -24,8 +25,8 @@ type unsentGrant struct {
 	resp3      bool
 }
 
-func newUnsentGrant(call *call, grant *semaphore.Grant) unsentGrant {
-	request := call.request.(semaphore.Acquire)
+func newUnsentGrant(call *command.Call, grant *semaphore.Grant) unsentGrant {
+	request := call.Request.(semaphore.Acquire)
 	return unsentGrant{key: request.Key, grant: grant, keepPosition: !request.GeneratedHolder}
 }
 

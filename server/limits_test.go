@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -80,26 +81,26 @@ func TestLimitsAreStricterBeforeAuthentication(t *testing.T) {
 func TestLongestCommandsGetNoAuth(t *testing.T) {
 	r := start(t, withPassword)
 	c := r.dial(t)
-	for _, cmd := range runnable(r.commands.inGroup("semaphore")) {
-		words := append(strings.Split(cmd.fullName, "|"), longestArgs(cmd.args)...)
+	for _, cmd := range command.Runnable(r.commands.InGroup("semaphore")) {
+		words := append(strings.Split(cmd.FullName(), "|"), longestArgs(cmd.Args())...)
 		c.send(words...).want("-NOAUTH Authentication required.\r\n")
 	}
 }
 
 // longestArgs returns every option in specs, each with its longest value.
-func longestArgs(specs []argSpec) []string {
+func longestArgs(specs []command.Arg) []string {
 	var words []string
 	for _, spec := range specs {
-		if spec.keyword != "" {
-			words = append(words, spec.keyword)
+		if spec.Keyword != "" {
+			words = append(words, spec.Keyword)
 		}
-		switch spec.kind {
+		switch spec.Kind {
 		case "integer":
 			words = append(words, strings.Repeat("9", 20))
 		case "key", "string", "pattern":
 			words = append(words, strings.Repeat("x", semaphore.MaxName))
 		}
-		words = append(words, longestArgs(spec.children)...)
+		words = append(words, longestArgs(spec.Children)...)
 	}
 	return words
 }

@@ -3,28 +3,25 @@ package server
 import (
 	"time"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 )
 
-const (
-	// maxPollTimeout is the longest time that a client may give to SEM.POLL.
-	maxPollTimeout = time.Minute
-	// maxPollResults limits the reply to one SEM.POLL.
-	maxPollResults = 1000
-)
+// maxPollResults limits the reply to one SEM.POLL.
+const maxPollResults = 1000
 
 // poll executes SEM.POLL, which fetches the results of the connection's ASYNC waits.
-func (c *conn) poll(call *call) {
+func (c *conn) poll(call *command.Call) {
 	if c.stream.HasInput() || c.gather() {
 		// A poll waits only until more input arrives, and now there is more. Add the poll to the batch
 		// instead of executing the batch now. Clients send a poll with every write, and ending the batch at each
 		// poll would cost an extra round trip to the backend.
-		c.addToBatch(call)
+		c.addToBatch(call, 0)
 		return
 	}
 
 	c.execBatch()
-	c.awaitResult(call.pollTimeout)
+	c.awaitResult(call.PollTimeout)
 	fetched := c.writeResults()
 	if fetched > 0 {
 		c.flush() // now, so that commands that arrived during the poll cannot delay a grant
@@ -65,7 +62,7 @@ func (c *conn) writeResults() int {
 	c.out.ArrayHeader(len(results))
 	for _, w := range results {
 		c.out.ArrayHeader(2)
-		c.out.Bulk(w.call.tag)
+		c.out.Bulk(w.call.Tag)
 		c.writeResult(w)
 	}
 	return len(results)

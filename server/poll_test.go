@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
@@ -208,7 +209,7 @@ func TestWaitsHangUpBeforeAGrantInTheBufferIsRevoked(t *testing.T) {
 	heldInBubble(t, func(t *testing.T, r *testServer, a *client) {
 		c := r.newConn(socket.New(&replayConn{}, nil))
 		for _, holder := range []string{"b", "c"} {
-			c.dispatch(toArgs([]string{"SEM.ACQUIRE", "k", "HOLDER", holder, "WAIT", "60000", "ASYNC", holder}))
+			c.dispatch(command.Words("SEM.ACQUIRE", "k", "HOLDER", holder, "WAIT", "60000", "ASYNC", holder))
 		}
 		c.execBatch()
 		a.send("SEM.RELEASE k a").want(":1\r\n")
@@ -300,7 +301,7 @@ func TestAsyncWaitsLoseTheirPermission(t *testing.T) {
 	a.send("ACL LOAD").want("+OK\r\n")
 	r.waitFor(t, "k", 1, 0) // without another command from the client
 
-	denied := bulk(errNoKeyPermission.Error())
+	denied := bulk(strings.Trim(noKey, "-\r\n"))
 	c.send("SEM.POLL 0").want(pollReply(0, "granted", denied, "queued", denied))
 	r.waitFor(t, "k", 0, 0)
 }

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/semserver/semserver/internal/command"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated parts of docs/reference/commands.md")
@@ -37,10 +39,10 @@ func TestReference(t *testing.T) {
 // TestEveryCommandHasAnExample checks that the examples exist. Package tests/docs runs them.
 func TestEveryCommandHasAnExample(t *testing.T) {
 	page := readReference(t)
-	for _, c := range runnable(newCommandTable().list) {
+	for _, c := range command.Runnable(newCommandTable().All()) {
 		// A semaphore command has a section of its own. The Redis commands share one.
 		start := "<!-- generated: redis commands -->"
-		if c.group == "semaphore" {
+		if c.Group() == "semaphore" {
 			start = "<!-- generated: " + referenceName(c) + " -->"
 		}
 		_, section, _ := strings.Cut(page, start)
@@ -60,28 +62,28 @@ func referenceParts() map[string]string {
 		"semaphore commands": "| Command | Description |\n|---|---|\n",
 		"redis commands":     "| Command | Description | ACL |\n|---|---|---|\n",
 	}
-	for _, c := range runnable(newCommandTable().list) {
-		categories := "`" + strings.Join(c.categories(), " ") + "`"
-		if c.has(flagNoAuth | flagNoACL) {
+	for _, c := range command.Runnable(newCommandTable().All()) {
+		categories := "`" + strings.Join(c.Categories(), " ") + "`"
+		if c.Has(command.NoAuth | command.NoACL) {
 			categories = "Always allowed"
 		}
-		if c.group != "semaphore" {
-			parts["redis commands"] += fmt.Sprintf("| `%s` | %s | %s |\n", strings.ReplaceAll(c.syntax(), "|", `\|`), c.summary, categories)
+		if c.Group() != "semaphore" {
+			parts["redis commands"] += fmt.Sprintf("| `%s` | %s | %s |\n", strings.ReplaceAll(c.Syntax(), "|", `\|`), c.Summary, categories)
 			continue
 		}
 
 		name := referenceName(c)
 		anchor := strings.NewReplacer(".", "", " ", "-").Replace(strings.ToLower(name))
-		firstSentence, _, _ := strings.Cut(strings.TrimSuffix(c.summary, "."), ". ")
+		firstSentence, _, _ := strings.Cut(strings.TrimSuffix(c.Summary, "."), ". ")
 		parts["semaphore commands"] += fmt.Sprintf("| [`%s`](#%s) | %s. |\n", name, anchor, firstSentence)
-		parts[name] = fmt.Sprintf("### %s\n\n`%s`\n\n%s\n\n- Reply: %s\n- ACL: %s\n", name, c.syntax(), c.summary, c.reply, categories)
+		parts[name] = fmt.Sprintf("### %s\n\n`%s`\n\n%s\n\n- Reply: %s\n- ACL: %s\n", name, c.Syntax(), c.Summary, c.Reply, categories)
 	}
 	return parts
 }
 
 // referenceName returns a command's name as users type it, such as "SEM.NODE LIST".
-func referenceName(c *command) string {
-	return strings.ToUpper(strings.ReplaceAll(c.fullName, "|", " "))
+func referenceName(c *command.Spec) string {
+	return strings.ToUpper(strings.ReplaceAll(c.FullName(), "|", " "))
 }
 
 func readReference(t *testing.T) string {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
@@ -14,22 +15,22 @@ import (
 )
 
 // writeReply adds the backend's reply to a call to the write buffer.
-func (c *conn) writeReply(call *call, reply semaphore.Reply) {
-	if call.rows > 0 {
+func (c *conn) writeReply(call *command.Call, reply semaphore.Reply) {
+	if call.Rows > 0 {
 		c.writePage() // encodePages has encoded it
 		return
 	}
 	c.encodeReply(call, reply)
 }
 
-func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
+func (c *conn) encodeReply(call *command.Call, reply semaphore.Reply) {
 	if reply.Err != nil {
 		c.writeError(backendError(reply.Err))
 		return
 	}
 	switch v := reply.Value.(type) {
 	case nil:
-		if _, ok := call.request.(semaphore.Acquire); ok {
+		if _, ok := call.Request.(semaphore.Acquire); ok {
 			c.writeNoPermit(call, reply)
 		} else {
 			c.out.Value(stream.OK)
@@ -37,7 +38,7 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 	case *semaphore.Grant:
 		c.writeGrant(call, v, v.Lease)
 	case semaphore.Number:
-		if call.withReason {
+		if call.WithReason {
 			c.out.Value(stream.Array{int64(v), reply.LeaseReason.String()})
 		} else {
 			c.out.Integer(int64(v))
@@ -47,9 +48,9 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 	case *semaphore.Info:
 		c.out.Value(asMap(wire.NewSemaphore(v)))
 	case *semaphore.HolderPage:
-		c.writeHolders(call, matchingHolders(v, call.match))
+		c.writeHolders(call, matchingHolders(v, call.Match))
 	case *semaphore.WaiterPage:
-		page := matchingWaiters(v, call.match)
+		page := matchingWaiters(v, call.Match)
 		c.writePageHeader(page.Next, len(page.Rows))
 		for _, r := range page.Rows {
 			c.out.Value(asArray(wire.NewWaiter(r)))
@@ -60,7 +61,7 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 			c.out.Value(asArray(wire.NewGroup(r)))
 		}
 	case *semaphore.KeyPage:
-		c.writeKeys(v, call.match)
+		c.writeKeys(v, call.Match)
 	default:
 		c.writeError(backendError(fmt.Errorf("unexpected reply type %T", v)))
 	}
@@ -68,8 +69,8 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 
 // writeNoPermit encodes the reply to an Acquire that got no permit, which is normally null. Only a client that sent
 // RETRYAFTER gets the delay and the reason instead, because other clients treat every reply except null as a grant.
-func (c *conn) writeNoPermit(call *call, reply semaphore.Reply) {
-	if call.withRetryAfter {
+func (c *conn) writeNoPermit(call *command.Call, reply semaphore.Reply) {
+	if call.WithRetryAfter {
 		c.out.Value(stream.Array{wire.DelayMillis(reply.RetryAfter), reply.WaitReason.String()})
 		return
 	}
@@ -77,15 +78,15 @@ func (c *conn) writeNoPermit(call *call, reply semaphore.Reply) {
 }
 
 // writeGrant encodes a grant with its remaining lease, and records its offsets so that flush can revoke it.
-func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
+func (c *conn) writeGrant(call *command.Call, g *semaphore.Grant, lease time.Duration) {
 	w := c.out
 	start := w.Len()
 
 	elements := 5
-	if call.withSlots {
+	if call.WithSlots {
 		elements++
 	}
-	if call.withReason {
+	if call.WithReason {
 		elements += 2
 	}
 	w.ArrayHeader(elements)
@@ -94,10 +95,10 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 	w.Integer(g.Slot())
 	w.Integer(wire.LeaseMillis(lease))
 	w.Bool(g.Replayed)
-	if call.withSlots {
+	if call.WithSlots {
 		w.Value(slotArray(g.Slots))
 	}
-	if call.withReason {
+	if call.WithReason {
 		w.Bulk(g.Reason.String())
 		w.Integer(wire.OperatorCapacity(g))
 	}
@@ -149,11 +150,11 @@ func asArray(reply any) stream.Array {
 	return encoded
 }
 
-func (c *conn) writeHolders(call *call, page *semaphore.HolderPage) {
+func (c *conn) writeHolders(call *command.Call, page *semaphore.HolderPage) {
 	c.writePageHeader(page.Next, len(page.Rows))
 	for _, r := range page.Rows {
 		row := asArray(wire.NewHolder(r))
-		if call.withSlots {
+		if call.WithSlots {
 			row = append(row, slotArray(r.Slots))
 		}
 		c.out.Value(row)

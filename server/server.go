@@ -15,8 +15,11 @@ import (
 
 	weighted "golang.org/x/sync/semaphore"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
@@ -34,13 +37,14 @@ type Server struct {
 	backend    semaphore.Backend
 	cfg        Config
 	metrics    *Metrics
-	commands   *commandTable
+	commands   *command.Table
 	users      *Users
 	started    time.Time
 	runID      string
 	backupTime time.Duration // maxBackupTime, except in tests
 
-	templates         atomic.Pointer[templateIndex] // never nil
+	templates         command.Templates
+	calls             []prometheus.Counter // by the index of the command
 	lastConnID        atomic.Uint64
 	streams           stream.Port
 	buffers           *budget.Budget
@@ -98,12 +102,8 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		s.users.store(acl.FromPasswords(acl.Passwords{}), false)
 	}
 
-	// A subcommand shares the counter of its parent command, which keeps the number of metrics small.
-	for _, cmd := range s.commands.list {
-		cmd.calls = s.metrics.commands.WithLabelValues(cmd.name)
-		for _, sub := range cmd.subcommands {
-			sub.calls = cmd.calls
-		}
+	for _, spec := range s.commands.All() {
+		s.calls = append(s.calls, s.metrics.commands.WithLabelValues(spec.Name))
 	}
 
 	s.SetTemplates(cfg.Templates)

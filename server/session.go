@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
@@ -66,35 +67,11 @@ func (s *Session) User() *acl.User { return s.c.user }
 
 // Permissions returns the SEM commands and privileged options that the user may use on key. If key is empty, it
 // ignores the user's key patterns.
-func (s *Session) Permissions(key string) []string {
-	user := s.c.user
-	commands := s.c.server.commands
-
-	var names []string
-	for _, cmd := range runnable(commands.inGroup("semaphore")) {
-		if !s.mayRun(cmd, key) {
-			continue
-		}
-		names = append(names, cmd.fullName)
-
-		if permission, ok := commands.optionPermission(cmd); ok && user.CanRun(permission) {
-			names = append(names, permission)
-		}
-	}
-	return names
-}
-
-// mayRun reports whether the user may run cmd on key. If key is empty, it ignores the user's key patterns.
-func (s *Session) mayRun(cmd *command, key string) bool {
-	if key == "" && cmd.keyAccess != 0 && s.c.user.CanRun(cmd.fullName) {
-		return true
-	}
-	return authorize(s.c.user, cmd, [][]byte{[]byte(key)}) == nil
-}
+func (s *Session) Permissions(key string) []string { return s.c.server.commands.Allowed(s.c.user, key) }
 
 // Authorize returns nil if a command is valid and the user may run it. It neither runs nor counts the command.
 func (s *Session) Authorize(words ...string) error {
-	if err := s.c.prepare(new(call), toArgs(words)); err != nil {
+	if err := s.c.prepare(new(command.Call), command.Words(words...)); err != nil {
 		return s.c.server.metrics.countError(err)
 	}
 	return nil
@@ -105,7 +82,7 @@ func (s *Session) Nodes() ([]wire.Node, error) {
 	server := s.c.server
 
 	// Prepare the command only to authorize and count it. Its handler would encode the result for a Redis client.
-	if err := s.prepare(new(call), []string{"SEM.NODE", "LIST"}); err != nil {
+	if err := s.prepare(new(command.Call), []string{"SEM.NODE", "LIST"}); err != nil {
 		return nil, server.metrics.countError(err)
 	}
 
@@ -134,7 +111,7 @@ func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Repl
 	}
 	defer server.wg.Done()
 
-	calls := make([]call, len(commands))
+	calls := make([]command.Call, len(commands))
 	for i, words := range commands {
 		if err := s.prepareRequest(&calls[i], words); err != nil {
 			return failAll(err)
@@ -156,18 +133,18 @@ func (s *Session) DisableWaiting() { s.waitingDisabled = true }
 func (s *Session) RevokeGrants() { s.c.revokeUnsent(0) }
 
 // prepareRequest is like prepare, but rejects the commands that Do cannot pass to the backend.
-func (s *Session) prepareRequest(call *call, words []string) error {
+func (s *Session) prepareRequest(call *command.Call, words []string) error {
 	if err := s.prepare(call, words); err != nil {
 		return err
 	}
-	if call.request == nil {
-		return errorf("'%s' is only available on the Redis port", call.cmd.fullName)
+	if call.Request == nil {
+		return errorf("'%s' is only available on the Redis port", call.Spec.FullName())
 	}
-	if call.async() {
+	if call.Async() {
 		return errorf("ASYNC is only available on the Redis port")
 	}
 
-	if !call.mayWait {
+	if !call.MayWait {
 		return nil
 	}
 
@@ -178,7 +155,7 @@ func (s *Session) prepareRequest(call *call, words []string) error {
 	}
 
 	if s.waitingDisabled {
-		call.disableWait(nil)
+		call.DisableWait(nil)
 		return nil
 	}
 	s.c.limitWait(call)
@@ -186,21 +163,12 @@ func (s *Session) prepareRequest(call *call, words []string) error {
 }
 
 // prepare looks up, authorizes, parses and counts a command.
-func (s *Session) prepare(call *call, words []string) error {
-	err := s.c.prepare(call, toArgs(words))
-	if call.cmd != nil {
-		call.cmd.calls.Inc()
+func (s *Session) prepare(call *command.Call, words []string) error {
+	err := s.c.prepare(call, command.Words(words...))
+	if call.Spec != nil {
+		s.c.server.calls[call.Spec.Index()].Inc()
 	}
 	return err
-}
-
-// toArgs converts words to the form in which the reader returns a command.
-func toArgs(words []string) [][]byte {
-	args := make([][]byte, len(words))
-	for i, word := range words {
-		args[i] = []byte(word)
-	}
-	return args
 }
 
 // sleep blocks until a wait ends, the users are reloaded, the server shuts down or ctx ends. It reports whether the
@@ -223,13 +191,13 @@ func (s *Session) sleep(ctx context.Context) (connected bool) {
 }
 
 // finish turns the backend's reply into the client's. If the request was queued, it blocks until the wait has ended.
-func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply) semaphore.Reply {
+func (s *Session) finish(ctx context.Context, call *command.Call, reply semaphore.Reply) semaphore.Reply {
 	c := s.c
 	if waiting, queued := reply.Value.(*semaphore.Waiting); queued {
 		w := c.startWait(call, waiting)
 		reply = c.awaitReply(w, nil, func() bool { return s.sleep(ctx) })
 	} else {
-		c.server.metrics.countImmediate(call.request, reply)
+		c.server.metrics.countImmediate(call.Request, reply)
 	}
 	if reply.Err != nil {
 		return semaphore.Reply{Err: c.server.metrics.countError(backendError(reply.Err))}
@@ -237,13 +205,13 @@ func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply)
 
 	switch value := reply.Value.(type) {
 	case *semaphore.KeyPage:
-		reply.Value = &semaphore.KeyPage{Next: value.Next, Keys: c.visibleKeys(value, call.match)}
+		reply.Value = &semaphore.KeyPage{Next: value.Next, Keys: c.visibleKeys(value, call.Match)}
 
 	case *semaphore.HolderPage:
-		reply.Value = matchingHolders(value, call.match)
+		reply.Value = matchingHolders(value, call.Match)
 
 	case *semaphore.WaiterPage:
-		reply.Value = matchingWaiters(value, call.match)
+		reply.Value = matchingWaiters(value, call.Match)
 
 	case *semaphore.Grant:
 		if !value.Revocable() {

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -69,15 +70,15 @@ func (c *conn) leaveUsage() {
 }
 
 // applyShares keeps a call within the shares of its user. It returns an error if the user has too many connections.
-func (c *conn) applyShares(call *call) error {
+func (c *conn) applyShares(call *command.Call) error {
 	// A client of the default user need not send AUTH, so its first other command establishes the connection.
-	if c.usage == nil && !call.cmd.has(flagNoAuth) {
+	if c.usage == nil && !call.Spec.Has(command.NoAuth) {
 		if err := c.establish(c.user.Name); err != nil {
 			return err
 		}
 	}
 
-	if call.mayWait && c.tx == nil { // a transaction ignores WAIT
+	if call.MayWait && c.tx == nil { // a transaction ignores WAIT
 		c.limitWait(call)
 	}
 	return nil
@@ -85,9 +86,9 @@ func (c *conn) applyShares(call *call) error {
 
 // limitWait disables the wait of an Acquire if the client may not start another one. The request still goes to the
 // backend, because it needs no wait if a permit is free, or if it is the retry of a holder.
-func (c *conn) limitWait(call *call) {
+func (c *conn) limitWait(call *command.Call) {
 	if err := c.checkRoomToWait(); err != nil {
-		call.disableWait(err)
+		call.DisableWait(err)
 	}
 }
 

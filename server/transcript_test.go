@@ -3,6 +3,7 @@ package server
 import (
 	"testing"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/transcript"
 )
@@ -10,7 +11,7 @@ import (
 func TestTranscripts(t *testing.T) {
 	transcript.Run(t, "testdata/*.txt", func(t *testing.T, file string) []string {
 		r, _ := startInCluster(t, func(c *Config) {
-			c.Templates = []TemplateRule{capacityRule("auto:*", 2)}
+			c.Templates = []command.TemplateRule{capacityRule("auto:*", 2)}
 			c.ClusterCommands = file == "cluster.txt"
 		})
 		return []string{r.addr}

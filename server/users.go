@@ -11,10 +11,6 @@ import (
 	"github.com/semserver/semserver/internal/filewatch"
 )
 
-// PermissionProfile allows a user to read the server's profiles over HTTP. It belongs to no command, and has the ACL
-// categories of an administrative one.
-const PermissionProfile = "pprof"
-
 // Users is a reloadable set of users. It must not be shared between servers.
 type Users struct {
 	path    string
@@ -32,7 +28,7 @@ type userSet struct {
 // OpenUsers loads an ACL file; see package acl. [Server.WatchUsers] and ACL LOAD reload it.
 func OpenUsers(path string) (*Users, error) {
 	u := &Users{path: path}
-	permissions := newCommandTable().permissions()
+	permissions := newCommandTable().Permissions()
 	load := func(contents [][]byte) error {
 		users, err := acl.Parse(path, string(contents[0]), permissions)
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -218,12 +219,12 @@ func TestMetricsUserCanOnlyRunInfo(t *testing.T) {
 	r := start(t, withPasswordFiles(t, files))
 	r.dial(t).send("AUTH sesame").want(wrongPass)
 
-	for _, cmd := range runnable(r.commands.list) {
-		words := append(strings.Split(cmd.fullName, "|"), "k", "1", "1")[:cmd.minArgs]
+	for _, cmd := range command.Runnable(r.commands.All()) {
+		words := append(strings.Split(cmd.FullName(), "|"), "k", "1", "1")[:max(cmd.Arity(), -cmd.Arity())]
 		got := r.login(t, "metrics").do(words...)
-		allowed := cmd.has(flagNoAuth) || cmd.has(flagNoACL) || cmd.fullName == "sem.info"
+		allowed := cmd.Has(command.NoAuth) || cmd.Has(command.NoACL) || cmd.FullName() == "sem.info"
 		if strings.Contains(got, "NOPERM") == allowed {
-			t.Errorf("%s: got %q", cmd.fullName, got)
+			t.Errorf("%s: got %q", cmd.FullName(), got)
 		}
 	}
 }

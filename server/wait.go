@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -14,7 +15,7 @@ type blockedCall struct {
 }
 
 // startWait registers an Acquire that the backend has queued. Each wait must be passed to finishWait once it has ended.
-func (c *conn) startWait(call *call, waiting *semaphore.Waiting) *wait {
+func (c *conn) startWait(call *command.Call, waiting *semaphore.Waiting) *wait {
 	w := &wait{call: *call, backend: waiting, began: time.Now(), usage: c.server.usageOf(c.user.Name)}
 	w.usage.waits.Add(1)
 	c.server.metrics.waiting.Inc()
@@ -31,7 +32,7 @@ func (c *conn) finishWait(w *wait) semaphore.Reply {
 
 	// To the observer, a duration of 0 means that the request did not wait.
 	waited := w.ended.Sub(w.began)
-	c.observe(w.call.request, reply, max(waited, time.Nanosecond))
+	c.observe(w.call.Request, reply, max(waited, time.Nanosecond))
 
 	// A grant can arrive just after the user has lost its permission.
 	if grant, ok := reply.Value.(*semaphore.Grant); ok {
@@ -140,7 +141,7 @@ func (c *conn) discardWaits() {
 	for _, w := range ended {
 		reply := c.finishWait(w)
 		if grant, ok := reply.Value.(*semaphore.Grant); ok {
-			request := w.call.request.(semaphore.Acquire)
+			request := w.call.Request.(semaphore.Acquire)
 			c.revoke(request.Key, grant, !request.GeneratedHolder)
 		}
 	}
@@ -149,25 +150,17 @@ func (c *conn) discardWaits() {
 // cancelForbiddenWaits ends the waits that the user's current permissions do not allow.
 func (c *conn) cancelForbiddenWaits() {
 	for _, w := range c.waits.newestFirst() {
-		if err := c.authorizeWait(&w.call); err != nil {
+		if err := command.AuthorizeWait(c.user, &w.call); err != nil {
 			w.leave(w.backend.Cancel, err)
 		}
 	}
 }
 
 // recheckPermission authorizes a call again after its wait, in case the users have been reloaded.
-func (c *conn) recheckPermission(call *call) error {
+func (c *conn) recheckPermission(call *command.Call) error {
 	if !c.refreshUser() {
 		c.socket.Abort()
 		return errNoAuth
 	}
-	return c.authorizeWait(call)
-}
-
-func (c *conn) authorizeWait(call *call) error {
-	key := []byte(call.request.Semaphore())
-	if err := authorize(c.user, call.cmd, [][]byte{key}); err != nil {
-		return err
-	}
-	return authorizeGroup(c.user, call.request)
+	return command.AuthorizeWait(c.user, call)
 }

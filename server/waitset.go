@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -16,7 +17,7 @@ const fetchTimeout = 5 * time.Second
 
 // wait is a queued SEM.ACQUIRE: a blocking one, one with ASYNC, or an HTTP long poll.
 type wait struct {
-	call    call
+	call    command.Call
 	backend *semaphore.Waiting
 	began   time.Time
 	usage   *usage // of the user who started the wait
@@ -34,8 +35,8 @@ type wait struct {
 // memory estimates the size of the wait in bytes.
 func (w *wait) memory() int64 {
 	const structs = 512 // the wait, its request and its reply
-	r := w.call.request.(semaphore.Acquire)
-	return int64(structs + len(w.call.tag) + len(r.Key) + len(r.Holder) + len(r.Owner) + len(r.Group) + len(r.Label))
+	r := w.call.Request.(semaphore.Acquire)
+	return int64(structs + len(w.call.Tag) + len(r.Key) + len(r.Holder) + len(r.Owner) + len(r.Group) + len(r.Label))
 }
 
 // leave asks the backend to end the wait, unless the server has already done so. end is w.backend.Cancel, HangUp or
@@ -87,7 +88,7 @@ func (s *waitSet) end(w *wait, reply semaphore.Reply) {
 	w.reply = reply
 	w.ended = time.Now()
 
-	if w.call.async() {
+	if w.call.Async() {
 		s.results = append(s.results, w)
 		s.bytes.Add(w.memory())
 		if len(s.results) == 1 {

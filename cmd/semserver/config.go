@@ -14,6 +14,7 @@ import (
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semserver/internal/eventlog"
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/filewatch"
 	"github.com/semserver/semserver/internal/history"
 	"github.com/semserver/semserver/internal/httpapi"
@@ -61,7 +62,7 @@ type config struct {
 	redisURL        string // empty in cluster mode
 	shutdownTimeout time.Duration
 	maxMemory       *int64 // nil for the default
-	defaultCapacity []server.TemplateRule
+	defaultCapacity []command.TemplateRule
 
 	// fileTemplates is the section "semaphores" of the file, the only setting that has no flag.
 	fileTemplates []semfile.Entry

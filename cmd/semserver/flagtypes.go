@@ -13,8 +13,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server"
 )
 
 // flagValue is a pflag.Value with its own placeholder in --help, and with errors that show the expected syntax.
@@ -155,12 +155,12 @@ func parseHostNames(s string) ([]string, error) {
 }
 
 // parseCapacityRule parses PATTERN=N into a template that has only a capacity. The pattern may contain "=".
-func parseCapacityRule(s string) ([]server.TemplateRule, error) {
+func parseCapacityRule(s string) ([]command.TemplateRule, error) {
 	i := strings.LastIndexByte(s, '=')
 	n, err := strconv.ParseInt(s[i+1:], 10, 64)
 	if i < 1 || err != nil {
 		return nil, errors.New("expected PATTERN=N, such as 'customer:*=4'")
 	}
 	template := semaphore.NewTemplate(semaphore.SomeInt(n), semaphore.Settings{}, nil)
-	return []server.TemplateRule{{Pattern: s[:i], Template: template}}, nil
+	return []command.TemplateRule{{Pattern: s[:i], Template: template}}, nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/server"
 )
@@ -73,7 +74,7 @@ func TestRepeatableSettings(t *testing.T) {
 	} {
 		c, _ := mustLoad(t, args, env...)
 		equal(t, args, c.cluster.Join, []string{"a:1", "b:2", "c:3"})
-		equal(t, args, c.server.Templates, []server.TemplateRule{capacityRule("a,b*", 1), capacityRule("c=d", 2)})
+		equal(t, args, c.server.Templates, []command.TemplateRule{capacityRule("a,b*", 1), capacityRule("c=d", 2)})
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semserver/semserver/cmd/internal/semfile"
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
@@ -41,7 +42,7 @@ func templateOf(entry semfile.Entry) *semaphore.Template {
 // then one for each --default-capacity.
 func (c *config) completeServer() error {
 	for _, entry := range c.fileTemplates {
-		c.server.Templates = append(c.server.Templates, server.TemplateRule{Pattern: entry.Name, Template: templateOf(entry)})
+		c.server.Templates = append(c.server.Templates, command.TemplateRule{Pattern: entry.Name, Template: templateOf(entry)})
 	}
 	c.server.Templates = append(c.server.Templates, c.defaultCapacity...)
 	return c.checkServer(c.server, c.redisMode())
@@ -51,7 +52,7 @@ func (c *config) completeServer() error {
 func (c *config) checkServer(cfg server.Config, redisMode bool) error {
 	cfg.Templates = c.server.Templates
 	err := cfg.Validate()
-	if invalid, ok := errors.AsType[*server.TemplateError](err); ok {
+	if invalid, ok := errors.AsType[*command.TemplateError](err); ok {
 		return c.locateTemplate(invalid)
 	}
 	if err != nil || !redisMode {
@@ -60,14 +61,14 @@ func (c *config) checkServer(cfg server.Config, redisMode bool) error {
 
 	for i, rule := range cfg.Templates {
 		if err := redisbackend.CheckTemplate(rule.Template); err != nil {
-			return c.locateTemplate(&server.TemplateError{Index: i, Pattern: rule.Pattern, Err: err})
+			return c.locateTemplate(&command.TemplateError{Index: i, Pattern: rule.Pattern, Err: err})
 		}
 	}
 	return nil
 }
 
 // locateTemplate adds the line or the flag that the template came from.
-func (c *config) locateTemplate(err *server.TemplateError) error {
+func (c *config) locateTemplate(err *command.TemplateError) error {
 	if err.Index >= len(c.fileTemplates) {
 		return fmt.Errorf("--default-capacity %q: %w", err.Pattern, err.Err)
 	}

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server"
 )
 
-func capacityRule(pattern string, capacity int64) server.TemplateRule {
-	return server.TemplateRule{Pattern: pattern, Template: semaphore.NewTemplate(semaphore.SomeInt(capacity), semaphore.Settings{}, nil)}
+func capacityRule(pattern string, capacity int64) command.TemplateRule {
+	return command.TemplateRule{Pattern: pattern, Template: semaphore.NewTemplate(semaphore.SomeInt(capacity), semaphore.Settings{}, nil)}
 }
 
 func TestTemplatesOfTheFileComeBeforeDefaultCapacity(t *testing.T) {
@@ -24,8 +24,8 @@ semaphores:
 
 	settings := semaphore.Settings{Rate: semaphore.NewRate(950, time.Minute, 0)}
 	groups := []semaphore.SetGroup{{Group: "acme", Reset: true, Weight: semaphore.SomeInt(3)}}
-	llm := server.TemplateRule{Pattern: "llm-*", Template: semaphore.NewTemplate(semaphore.OptionalInt{}, settings, groups)}
-	equal(t, "templates", c.server.Templates, []server.TemplateRule{llm, capacityRule("*", 4)})
+	llm := command.TemplateRule{Pattern: "llm-*", Template: semaphore.NewTemplate(semaphore.OptionalInt{}, settings, groups)}
+	equal(t, "templates", c.server.Templates, []command.TemplateRule{llm, capacityRule("*", 4)})
 }
 
 func TestInvalidTemplateNamesItsLine(t *testing.T) {

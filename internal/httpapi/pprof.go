@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server"
 )
 
 // maxRecording limits a CPU profile or a trace, which slow the server down while they run.
@@ -66,8 +66,8 @@ func (s *Server) serveProfile(w http.ResponseWriter, r *http.Request, h profileH
 	if err != nil {
 		return err
 	}
-	if user := req.session.User(); !user.CanRun(server.PermissionProfile) {
-		return semaphore.Errorf("NOPERM", "user %s has no permission to read profiles; add +@admin or +%s", user.Name, server.PermissionProfile)
+	if user := req.session.User(); !user.CanRun(command.PermissionProfile) {
+		return semaphore.Errorf("NOPERM", "user %s has no permission to read profiles; add +@admin or +%s", user.Name, command.PermissionProfile)
 	}
 
 	w.Header().Set("Cache-Control", "no-store")

@@ -1,8 +1,9 @@
-package server
+package command
 
 import (
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,17 +11,29 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-func parse(words ...string) (call, error) {
-	return parseOn(newTestConn(func(c *Config) { c.Templates = []TemplateRule{capacityRule("api:*", 20), capacityRule("*:x", 3)} }), words...)
+var (
+	testTable  = NewTable(Group{Name: "semaphore", Specs: BackendSpecs()})
+	testBounds = Bounds{MaxWait: time.Hour, MaxLease: 24 * time.Hour}
+)
+
+func newTestParser() *Parser {
+	var templates Templates
+	templates.Set([]TemplateRule{capacityRule("api:*", 20), capacityRule("*:x", 3)})
+	p := NewParser(&testBounds, &templates)
+	p.SetClient(semaphore.Client{User: "default", Address: "127.0.0.1:51234"})
+	return &p
 }
 
-func parseOn(c *conn, words ...string) (parsed call, err error) {
-	var args [][]byte
-	for _, w := range words {
-		args = append(args, []byte(w))
+func parse(words ...string) (Call, error) { return parseOn(newTestParser(), words...) }
+
+func parseOn(p *Parser, words ...string) (Call, error) {
+	spec, args, err := testTable.Lookup(Words(words...))
+	if err != nil {
+		return Call{}, err
 	}
-	err = c.prepare(&parsed, args)
-	return parsed, err
+	call := Call{Spec: spec}
+	err = p.Parse(&call, args)
+	return call, err
 }
 
 func TestParse(t *testing.T) {
@@ -78,8 +91,8 @@ func TestParse(t *testing.T) {
 			Key: "k", User: "default", Group: "g", Rate: semaphore.OptionalRate{Set: true}, Budget: semaphore.NewBudget(5, 6*ms, 7)},
 	} {
 		got, err := parse(strings.Fields(line)...)
-		if err != nil || !reflect.DeepEqual(got.request, want) {
-			t.Errorf("%s:\ngot  %+v, %v\nwant %+v", line, got.request, err, want)
+		if err != nil || !reflect.DeepEqual(got.Request, want) {
+			t.Errorf("%s:\ngot  %+v, %v\nwant %+v", line, got.Request, err, want)
 		}
 	}
 }
@@ -155,18 +168,18 @@ func TestParseErrors(t *testing.T) {
 func TestGeneratedHoldersDiffer(t *testing.T) {
 	a, _ := parse("SEM.ACQUIRE", "k")
 	b, _ := parse("SEM.ACQUIRE", "k")
-	x, y := a.request.(semaphore.Acquire), b.request.(semaphore.Acquire)
+	x, y := a.Request.(semaphore.Acquire), b.Request.(semaphore.Acquire)
 	if x.Holder == y.Holder || !x.GeneratedHolder || len(x.Holder) < 22 {
 		t.Errorf("got holders %q and %q, generated %v", x.Holder, y.Holder, x.GeneratedHolder)
 	}
 }
 
 func TestKeyCache(t *testing.T) {
-	c := newTestConn()
+	c := newTestParser()
 	for _, key := range []string{"a", "a", "b", "a", "aa", "a", "", "", "a", strings.Repeat("a", semaphore.MaxName+1), "a"} {
 		got, err := parseOn(c, "SEM.INFO", key)
-		if valid := key != "" && len(key) <= semaphore.MaxName; (err == nil) != valid || valid && got.request.Semaphore() != key {
-			t.Errorf("key %.9q: got %+v, %v", key, got.request, err)
+		if valid := key != "" && len(key) <= semaphore.MaxName; (err == nil) != valid || valid && got.Request.Semaphore() != key {
+			t.Errorf("key %.9q: got %+v, %v", key, got.Request, err)
 		}
 	}
 }
@@ -177,13 +190,12 @@ func FuzzParse(f *testing.F) {
 	f.Add("SEM.GROUP k g RATE 1 2 BURST 3 BUDGET 4 5")
 	f.Add("SEM.RENEW k h PERSIST TOKEN 9")
 	f.Add("SEM.SCAN 0 MATCH [a COUNT 99")
-	c := newTestConn()
-	cfg := c.server.cfg
+	c := newTestParser()
 	f.Fuzz(func(t *testing.T, line string) {
 		got, _ := parseOn(c, strings.Split(line, " ")...)
-		r, ok := got.request.(semaphore.Acquire)
-		if ok && (r.Key == "" || r.Holder == "" || r.Permits < 1 || r.Wait < 0 || r.Wait > cfg.MaxWait && !r.Async ||
-			r.Lease < semaphore.Persist || r.Lease > cfg.MaxLease) {
+		r, ok := got.Request.(semaphore.Acquire)
+		if ok && (r.Key == "" || r.Holder == "" || r.Permits < 1 || r.Wait < 0 || r.Wait > testBounds.MaxWait && !r.Async ||
+			r.Lease < semaphore.Persist || r.Lease > testBounds.MaxLease) {
 			t.Fatalf("accepted %+v", r)
 		}
 	})
@@ -200,6 +212,14 @@ func TestParseUint(t *testing.T) {
 	for _, in := range []string{"", "-1", "+1", " 1", "1 ", "1e3", "0x1", "1_0", "/", ":", "18446744073709551616", "18446744073709551620", "99999999999999999999", "184467440737095516150"} {
 		if got, ok := parseUint([]byte(in)); ok {
 			t.Errorf("%q was read as %d", in, got)
+		}
+	}
+}
+
+func TestPrivilegedOptionsAreInTheUsage(t *testing.T) {
+	for _, spec := range testTable.All() {
+		if spec.privileged != nil && !slices.Contains(spec.options, spec.privileged.option) {
+			t.Errorf("%s: %s is missing from the usage", spec.Name, spec.privileged.option)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package command
 
 import (
 	"crypto/rand"
@@ -9,7 +9,10 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-func parseAcquire(p *parser) semaphore.Request {
+// maxPollTimeout is the longest time that a client may give to SEM.POLL.
+const maxPollTimeout = time.Minute
+
+func parseAcquire(p *Parser) semaphore.Request {
 	r := semaphore.Acquire{Key: p.key(), Permits: 1, Label: p.label}
 	var wait []byte // parsed last, because its limit depends on ASYNC
 	for p.nextOption() {
@@ -25,7 +28,7 @@ func parseAcquire(p *parser) semaphore.Request {
 		case "WAIT":
 			wait = p.next("WAIT")
 		case "ASYNC":
-			p.call.tag = p.name("ASYNC")
+			p.call.Tag = p.name("ASYNC")
 			r.Async = true
 		case "CAPACITY":
 			r.Capacity = p.integer("CAPACITY", 1, semaphore.MaxCapacity)
@@ -35,11 +38,11 @@ func parseAcquire(p *parser) semaphore.Request {
 		case "FRESH":
 			r.NewToken = true
 		case "SLOTS":
-			p.call.withSlots = true
+			p.call.WithSlots = true
 		case "REASON":
-			p.call.withReason = true
+			p.call.WithReason = true
 		case "RETRYAFTER":
-			p.call.withRetryAfter = true
+			p.call.WithRetryAfter = true
 		case "GROUP":
 			r.Group = p.text("GROUP")
 		case "PRIORITY":
@@ -54,7 +57,7 @@ func parseAcquire(p *parser) semaphore.Request {
 	if p.has("WAIT") {
 		r.Wait = parseWait(p, wait, r.Async)
 	}
-	p.call.mayWait = r.Wait > 0
+	p.call.MayWait = r.Wait > 0
 
 	if r.Holder == "" {
 		if r.Lease == semaphore.Persist {
@@ -67,27 +70,27 @@ func parseAcquire(p *parser) semaphore.Request {
 		r.GeneratedHolder = true
 	}
 
-	r.Template = p.server.templates.Load().find(r.Key)
+	r.Template = p.templates.find(r.Key)
 	return r
 }
 
 // parseWait parses the value of WAIT. --max-wait limits how long a request can block its connection, so it does not
 // apply with ASYNC.
-func parseWait(p *parser, arg []byte, async bool) time.Duration {
+func parseWait(p *Parser, arg []byte, async bool) time.Duration {
 	if async {
 		return p.parseDuration(arg, "WAIT", 0, semaphore.MaxDuration, "")
 	}
-	return p.parseDuration(arg, "WAIT", 0, p.server.cfg.MaxWait, ", the server's --max-wait")
+	return p.parseDuration(arg, "WAIT", 0, p.bounds.MaxWait, ", the server's --max-wait")
 }
 
 // parsePoll returns no request, because SEM.POLL does not use the backend.
-func parsePoll(p *parser) semaphore.Request {
-	p.call.isPoll = true
-	p.call.pollTimeout = p.duration("the timeout", 0, maxPollTimeout, "")
+func parsePoll(p *Parser) semaphore.Request {
+	p.call.IsPoll = true
+	p.call.PollTimeout = p.duration("the timeout", 0, maxPollTimeout, "")
 	return nil
 }
 
-func parseRelease(p *parser) semaphore.Request {
+func parseRelease(p *Parser) semaphore.Request {
 	r := semaphore.Release{Key: p.key(), Holder: p.name("holder")}
 	for p.nextOption() {
 		switch p.option {
@@ -108,7 +111,7 @@ func parseRelease(p *parser) semaphore.Request {
 	return r
 }
 
-func parseRenew(p *parser) semaphore.Request {
+func parseRenew(p *Parser) semaphore.Request {
 	r := semaphore.Renew{Key: p.key(), Holder: p.name("holder")}
 	for p.nextOption() {
 		switch p.option {
@@ -117,13 +120,13 @@ func parseRenew(p *parser) semaphore.Request {
 		case "TOKEN":
 			r.Token = p.token("TOKEN")
 		case "REASON":
-			p.call.withReason = true
+			p.call.WithReason = true
 		}
 	}
 	return r
 }
 
-func parseCancel(p *parser) semaphore.Request {
+func parseCancel(p *Parser) semaphore.Request {
 	r := semaphore.Cancel{Key: p.key(), Holder: p.name("holder")}
 	for p.nextOption() {
 		r.Owner = p.name("OWNER")
@@ -131,15 +134,15 @@ func parseCancel(p *parser) semaphore.Request {
 	return r
 }
 
-func parsePosition(p *parser) semaphore.Request {
+func parsePosition(p *Parser) semaphore.Request {
 	return semaphore.Position{Key: p.key(), Holder: p.name("holder")}
 }
 
-func parseCheck(p *parser) semaphore.Request {
+func parseCheck(p *Parser) semaphore.Request {
 	return semaphore.Check{Key: p.key(), Holder: p.name("holder"), Token: p.token("token")}
 }
 
-func parseCreate(p *parser) semaphore.Request {
+func parseCreate(p *Parser) semaphore.Request {
 	r := semaphore.Create{Key: p.key(), Capacity: p.capacity("capacity"), User: p.user}
 	for p.nextOption() {
 		switch p.option {
@@ -154,7 +157,7 @@ func parseCreate(p *parser) semaphore.Request {
 	return r
 }
 
-func parseResize(p *parser) semaphore.Request {
+func parseResize(p *Parser) semaphore.Request {
 	r := semaphore.Resize{Key: p.key(), User: p.user}
 	if p.atValue() {
 		r.Capacity = semaphore.SomeInt(p.capacity("capacity"))
@@ -174,13 +177,13 @@ func parseResize(p *parser) semaphore.Request {
 }
 
 // parseSetting reads the value of the current option into s. The value 0 switches a setting off.
-func parseSetting(p *parser, s *semaphore.Settings) {
+func parseSetting(p *Parser, s *semaphore.Settings) {
 	duration := func() semaphore.OptionalDuration {
 		return semaphore.Some(p.duration(p.option, 0, semaphore.MaxDuration, ""))
 	}
 	switch p.option {
 	case "LEASE":
-		s.Lease = semaphore.Some(p.duration("LEASE", 0, p.server.cfg.MaxLease, ", the server's --max-lease"))
+		s.Lease = semaphore.Some(p.duration("LEASE", 0, p.bounds.MaxLease, ", the server's --max-lease"))
 	case "MAXLEASE":
 		s.MaxLease = duration()
 	case "MAXHOLD":
@@ -210,7 +213,7 @@ const misplacedBurst = "BURST must directly follow RATE n ms or BUDGET n ms"
 
 // parseBucket reads "n ms [BURST b]", the arguments of the current option, which is RATE or BUDGET. burst is 0 if it
 // is not given.
-func parseBucket(p *parser) (amount int64, period time.Duration, burst int64) {
+func parseBucket(p *Parser) (amount int64, period time.Duration, burst int64) {
 	amount = p.integer(p.option, 0, semaphore.MaxAmount)
 	period = p.duration("the period of "+p.option, 0, semaphore.MaxPeriod, "")
 	if p.accept("BURST") {
@@ -226,7 +229,7 @@ func parseBucket(p *parser) (amount int64, period time.Duration, burst int64) {
 	return amount, period, burst
 }
 
-func parseGroup(p *parser) semaphore.Request {
+func parseGroup(p *Parser) semaphore.Request {
 	r := semaphore.SetGroup{Key: p.key(), Group: p.text("group"), User: p.user}
 	for p.nextOption() {
 		switch p.option {
@@ -253,7 +256,7 @@ func parseGroup(p *parser) semaphore.Request {
 	return r
 }
 
-func parsePause(p *parser) semaphore.Request {
+func parsePause(p *Parser) semaphore.Request {
 	r := semaphore.Pause{Key: p.key(), Duration: p.duration("the pause", 0, semaphore.MaxDuration, ""), User: p.user}
 	for p.nextOption() {
 		switch p.option {
@@ -272,7 +275,7 @@ func parsePause(p *parser) semaphore.Request {
 	return r
 }
 
-func parseDelete(p *parser) semaphore.Request {
+func parseDelete(p *Parser) semaphore.Request {
 	r := semaphore.Delete{Key: p.key(), User: p.user}
 	for p.nextOption() {
 		r.Force = true
@@ -280,7 +283,7 @@ func parseDelete(p *parser) semaphore.Request {
 	return r
 }
 
-func parseReconcile(p *parser) semaphore.Request {
+func parseReconcile(p *Parser) semaphore.Request {
 	r := semaphore.Reconcile{Key: p.key()}
 	for p.nextOption() {
 		r.Capacity = p.capacity("CAPACITY")
@@ -289,35 +292,35 @@ func parseReconcile(p *parser) semaphore.Request {
 	return r
 }
 
-func parseInfo(p *parser) semaphore.Request { return semaphore.Inspect{Key: p.key()} }
+func parseInfo(p *Parser) semaphore.Request { return semaphore.Inspect{Key: p.key()} }
 
-func parseHolders(p *parser) semaphore.Request {
+func parseHolders(p *Parser) semaphore.Request {
 	r := semaphore.Holders{Key: p.key()}
 	r.Cursor, r.Count = parsePage(p)
-	r.WithSlots = p.call.withSlots
+	r.WithSlots = p.call.WithSlots
 	return r
 }
 
-func parseWaiters(p *parser) semaphore.Request {
+func parseWaiters(p *Parser) semaphore.Request {
 	r := semaphore.Waiters{Key: p.key()}
 	r.Cursor, r.Count = parsePage(p)
 	return r
 }
 
-func parseGroups(p *parser) semaphore.Request {
+func parseGroups(p *Parser) semaphore.Request {
 	r := semaphore.Groups{Key: p.key()}
 	r.Cursor, r.Count = parsePage(p)
 	return r
 }
 
-func parseScan(p *parser) semaphore.Request {
+func parseScan(p *Parser) semaphore.Request {
 	r := semaphore.Scan{Cursor: p.cursor("cursor")}
 	_, r.Count = parsePage(p)
 	return r
 }
 
 // parsePage reads the options of a listing.
-func parsePage(p *parser) (cursor uint64, count int) {
+func parsePage(p *Parser) (cursor uint64, count int) {
 	count = semaphore.DefaultCount
 	for p.nextOption() {
 		switch p.option {
@@ -328,11 +331,11 @@ func parsePage(p *parser) (cursor uint64, count int) {
 			requested := p.integer("COUNT", 1, 1<<62)
 			count = int(min(requested, semaphore.MaxCount))
 		case "MATCH":
-			p.call.match = glob.Compile(p.text("MATCH"))
+			p.call.Match = glob.Compile(p.text("MATCH"))
 		case "SLOTS":
-			p.call.withSlots = true
+			p.call.WithSlots = true
 		}
 	}
-	p.call.rows = count
+	p.call.Rows = count
 	return cursor, count
 }

@@ -1,20 +1,20 @@
-package server
+package command
 
 import "strings"
 
-// argSpec describes an argument, or a group of arguments, in the terms of COMMAND DOCS.
-type argSpec struct {
-	name     string
-	kind     string // key, string, integer, pattern, pure-token, block or oneof
-	keyword  string // precedes the value, as in "WAIT ms"
-	optional bool
-	multiple bool
-	children []argSpec // the arguments inside a block or oneof
+// Arg describes an argument, or a group of arguments, in the terms of COMMAND DOCS.
+type Arg struct {
+	Name     string
+	Kind     string // key, string, integer, pattern, pure-token, block or oneof
+	Keyword  string // precedes the value, as in "WAIT ms"
+	Optional bool
+	Multiple bool
+	Children []Arg // the arguments inside a block or oneof
 }
 
 // parseUsage parses a usage line such as "key [LEASE ms | PERSIST] [id...]". Upper-case words are keywords, and
 // other words are values. Brackets enclose an optional part. Keywords and alternatives must be in brackets.
-func parseUsage(usage string) []argSpec {
+func parseUsage(usage string) []Arg {
 	spaced := strings.NewReplacer("[", "[ ", "]", " ]").Replace(usage)
 	words := usageWords(strings.Fields(spaced + " ]"))
 	return words.sequence()
@@ -33,7 +33,7 @@ func (u *usageWords) next() string {
 }
 
 // sequence parses arguments up to the next "]" or "|".
-func (u *usageWords) sequence() (specs []argSpec) {
+func (u *usageWords) sequence() (specs []Arg) {
 	for u.peek() != "]" && u.peek() != "|" {
 		word := u.next()
 		switch {
@@ -44,20 +44,20 @@ func (u *usageWords) sequence() (specs []argSpec) {
 		case isValue(u.peek()):
 			specs = append(specs, valueSpec(word, u.next()))
 		default:
-			specs = append(specs, argSpec{name: strings.ToLower(word), kind: "pure-token", keyword: word})
+			specs = append(specs, Arg{Name: strings.ToLower(word), Kind: "pure-token", Keyword: word})
 		}
 	}
 	return specs
 }
 
 // optional parses alternatives and the closing bracket.
-func (u *usageWords) optional() argSpec {
-	choices := []argSpec{groupSpec("block", u.sequence())}
+func (u *usageWords) optional() Arg {
+	choices := []Arg{groupSpec("block", u.sequence())}
 	for u.next() == "|" {
 		choices = append(choices, groupSpec("block", u.sequence()))
 	}
 	spec := groupSpec("oneof", choices)
-	spec.optional = true
+	spec.Optional = true
 	return spec
 }
 
@@ -66,33 +66,33 @@ func isValue(word string) bool { return word != strings.ToUpper(word) }
 
 // groupSpec combines children into a spec of the given kind, "block" or "oneof". A single child is returned as it
 // is.
-func groupSpec(kind string, children []argSpec) argSpec {
+func groupSpec(kind string, children []Arg) Arg {
 	if len(children) == 1 {
 		return children[0]
 	}
-	return argSpec{name: children[0].name, kind: kind, children: children}
+	return Arg{Name: children[0].Name, Kind: kind, Children: children}
 }
 
 // valueSpec describes a value, whose type follows from its name. keyword may be empty.
-func valueSpec(keyword, word string) argSpec {
-	spec := argSpec{kind: "string", keyword: keyword}
-	spec.name, spec.multiple = strings.CutSuffix(word, "...")
-	switch spec.name {
+func valueSpec(keyword, word string) Arg {
+	spec := Arg{Kind: "string", Keyword: keyword}
+	spec.Name, spec.Multiple = strings.CutSuffix(word, "...")
+	switch spec.Name {
 	case "key", "pattern":
-		spec.kind = spec.name
+		spec.Kind = spec.Name
 	case "ms", "n", "capacity", "cursor", "index", "protover", "token", "client-id":
-		spec.kind = "integer"
+		spec.Kind = "integer"
 	}
 	return spec
 }
 
 // keywords returns the keywords of specs and their children.
-func keywords(specs []argSpec) (all []string) {
+func keywords(specs []Arg) (all []string) {
 	for _, s := range specs {
-		if s.keyword != "" {
-			all = append(all, s.keyword)
+		if s.Keyword != "" {
+			all = append(all, s.Keyword)
 		}
-		all = append(all, keywords(s.children)...)
+		all = append(all, keywords(s.Children)...)
 	}
 	return all
 }

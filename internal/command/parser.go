@@ -1,4 +1,4 @@
-package server
+package command
 
 import (
 	"math"
@@ -8,55 +8,89 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// parser reads the arguments of a SEM command from left to right. It keeps the first error, so the functions in
-// parse.go need no error checks. A connection reuses its parser.
-type parser struct {
-	server  *Server
-	label   string // the default LABEL: client name and address
-	user    string // the client's user
-	lastKey string // the previous command's key, reused to save an allocation if the next key is the same
+// Bounds are the longest times that a request may ask for.
+type Bounds struct {
+	// MaxWait is the longest WAIT that may block a connection. It does not apply with ASYNC.
+	MaxWait time.Duration
+	// MaxLease is the longest LEASE that a client may request.
+	MaxLease time.Duration
+	// RejectPersist makes MaxLease apply to every grant, by rejecting PERSIST.
+	RejectPersist bool
+}
+
+// Parser parses the commands of one client. It is not safe for concurrent use.
+//
+// It reads the arguments from left to right, and keeps the first error, so the functions in parse.go need no error checks.
+type Parser struct {
+	bounds    *Bounds
+	templates *Templates
+	label     string // the default LABEL: client name and address
+	user      string // the client's user
+	lastKey   string // the previous command's key, reused to save an allocation if the next key is the same
 
 	// These fields describe the current command.
-	call   call     // a copy, because a pointer would move the caller's call to the heap
+	call   Call     // a copy, because a pointer would move the caller's call to the heap
 	args   [][]byte // the arguments that have not been read yet
 	option string   // the keyword that nextOption read last, in upper case
-	seen   uint32   // bit i is set once call.cmd.options[i] has been read
+	seen   uint32   // bit i is set once call.Spec.options[i] has been read
 	err    error    // the first error
 }
 
-// parse fills in c from the arguments after the command's name. c.cmd must be set.
-func (p *parser) parse(c *call, args [][]byte) error {
+// NewParser returns a parser for a client without a name. The parsers of a server share the arguments.
+func NewParser(bounds *Bounds, templates *Templates) Parser {
+	return Parser{bounds: bounds, templates: templates}
+}
+
+// SetClient sets the user and the default label of the following requests.
+func (p *Parser) SetClient(client semaphore.Client) {
+	p.user = client.User
+	p.label = client.Label()
+}
+
+// Parse fills in c from the arguments after the command's name, whose number Lookup has checked. c.Spec must be set. The
+// call keeps no reference to args.
+func (p *Parser) Parse(c *Call, args [][]byte) error {
+	// A command without a parser has a handler, which interprets the arguments itself.
+	if c.Spec.parse == nil {
+		c.Args = make([]string, len(args))
+		for i, arg := range args {
+			c.Args[i] = string(arg)
+		}
+		return nil
+	}
+
 	p.call = *c
 	p.args = args
 	p.seen = 0
 	p.err = nil
 
-	request := c.cmd.parse(p)
+	request := c.Spec.parse(p)
 	p.args = nil // it points into the read buffer, which may be released
 	if p.err != nil {
 		return p.err
 	}
 
 	*c = p.call
-	c.request = request
+	c.Request = request
+	c.usesPrivilege = c.Spec.privileged != nil && p.has(c.Spec.privileged.option)
 	return nil
 }
 
 // failf records an error, unless there is an earlier one.
-func (p *parser) failf(format string, args ...any) {
+func (p *Parser) failf(format string, args ...any) {
 	if p.err == nil {
 		p.err = errorf(format, args...)
 	}
 }
 
 // nextOption reads one of the keywords in the command's usage. It returns false at the end or after an error.
-func (p *parser) nextOption() bool {
+func (p *Parser) nextOption() bool {
 	if p.err != nil || len(p.args) == 0 {
 		return false
 	}
 
 	word := p.next("option")
-	for i, option := range p.call.cmd.options {
+	for i, option := range p.call.Spec.options {
 		if !isKeyword(word, option) {
 			continue
 		}
@@ -69,21 +103,21 @@ func (p *parser) nextOption() bool {
 		return true
 	}
 
-	p.failf("unknown option '%s'", escape(string(word)))
+	p.failf("unknown option '%s'", Escape(string(word)))
 	return false
 }
 
 // atValue reports whether there is a next argument, and it is not a keyword of the command. It is for an optional value.
-func (p *parser) atValue() bool {
+func (p *Parser) atValue() bool {
 	if len(p.args) == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(p.call.cmd.options, func(option string) bool { return isKeyword(p.args[0], option) })
+	return !slices.ContainsFunc(p.call.Spec.options, func(option string) bool { return isKeyword(p.args[0], option) })
 }
 
 // accept reads the next argument if it is the keyword, and reports whether it was. It is for a keyword that belongs to
 // the current option, and so may occur again after another option.
-func (p *parser) accept(keyword string) bool {
+func (p *Parser) accept(keyword string) bool {
 	if len(p.args) == 0 || !isKeyword(p.args[0], keyword) {
 		return false
 	}
@@ -107,12 +141,12 @@ func isKeyword(word []byte, keyword string) bool {
 }
 
 // has reports whether the option has been read. It must be in the command's usage.
-func (p *parser) has(option string) bool {
-	return p.seen&(1<<slices.Index(p.call.cmd.options, option)) != 0
+func (p *Parser) has(option string) bool {
+	return p.seen&(1<<slices.Index(p.call.Spec.options, option)) != 0
 }
 
 // next reads an argument. In all parser methods, argName is the argument's name in error messages.
-func (p *parser) next(argName string) []byte {
+func (p *Parser) next(argName string) []byte {
 	if len(p.args) == 0 {
 		p.failf("%s needs a value", argName)
 		return nil
@@ -123,7 +157,7 @@ func (p *parser) next(argName string) []byte {
 }
 
 // text reads a string of up to semaphore.MaxName bytes.
-func (p *parser) text(argName string) string {
+func (p *Parser) text(argName string) string {
 	arg := p.next(argName)
 	if len(arg) > semaphore.MaxName {
 		p.failf("%s is longer than %d bytes", argName, semaphore.MaxName)
@@ -133,7 +167,7 @@ func (p *parser) text(argName string) string {
 }
 
 // name is like text, but rejects the empty string.
-func (p *parser) name(argName string) string {
+func (p *Parser) name(argName string) string {
 	s := p.text(argName)
 	if s == "" {
 		p.failf("%s is empty", argName)
@@ -142,7 +176,7 @@ func (p *parser) name(argName string) string {
 }
 
 // key reads the first argument. The arity check has made sure that there is one.
-func (p *parser) key() string {
+func (p *Parser) key() string {
 	if p.lastKey != "" && string(p.args[0]) == p.lastKey {
 		p.args = p.args[1:]
 	} else {
@@ -152,7 +186,7 @@ func (p *parser) key() string {
 }
 
 // integer reads a number from low to high, inclusive. low must not be negative.
-func (p *parser) integer(argName string, low, high int64) int64 {
+func (p *Parser) integer(argName string, low, high int64) int64 {
 	n, ok := parseUint(p.next(argName))
 	if !ok || n < uint64(low) || n > uint64(high) {
 		p.failf("%s must be a whole number from %d to %d", argName, low, high)
@@ -160,18 +194,18 @@ func (p *parser) integer(argName string, low, high int64) int64 {
 	return int64(n)
 }
 
-func (p *parser) capacity(argName string) int64 { return p.integer(argName, 0, semaphore.MaxCapacity) }
+func (p *Parser) capacity(argName string) int64 { return p.integer(argName, 0, semaphore.MaxCapacity) }
 
 // token reads a fencing token. It rejects 0, which the backend would take to mean any token.
-func (p *parser) token(argName string) int64 { return p.integer(argName, 1, semaphore.MaxCapacity) }
+func (p *Parser) token(argName string) int64 { return p.integer(argName, 1, semaphore.MaxCapacity) }
 
 // duration reads a time in milliseconds. The hint is appended to the error.
-func (p *parser) duration(argName string, low, high time.Duration, hint string) time.Duration {
+func (p *Parser) duration(argName string, low, high time.Duration, hint string) time.Duration {
 	return p.parseDuration(p.next(argName), argName, low, high, hint)
 }
 
 // parseDuration is like duration, for an argument that has already been read.
-func (p *parser) parseDuration(arg []byte, argName string, low, high time.Duration, hint string) time.Duration {
+func (p *Parser) parseDuration(arg []byte, argName string, low, high time.Duration, hint string) time.Duration {
 	n, ok := parseUint(arg)
 	if !ok || n < uint64(low.Milliseconds()) || n > uint64(high.Milliseconds()) {
 		p.failf("%s must be a whole number of milliseconds from %d to %d%s", argName, low.Milliseconds(), high.Milliseconds(), hint)
@@ -181,22 +215,21 @@ func (p *parser) parseDuration(arg []byte, argName string, low, high time.Durati
 
 // lease returns the lease that the current option asks for, which is LEASE or PERSIST. previous is the lease from an
 // earlier option, or 0. A command may have only one of the two options.
-func (p *parser) lease(previous time.Duration) time.Duration {
+func (p *Parser) lease(previous time.Duration) time.Duration {
 	if previous != 0 {
 		p.failf("LEASE and PERSIST are mutually exclusive")
 	}
 
-	cfg := &p.server.cfg
 	if p.option != "PERSIST" {
-		return p.duration("LEASE", time.Millisecond, cfg.MaxLease, ", the server's --max-lease")
+		return p.duration("LEASE", time.Millisecond, p.bounds.MaxLease, ", the server's --max-lease")
 	}
-	if cfg.RejectPersist {
-		p.failf("PERSIST is not allowed on this server: its --max-lease is %d ms", cfg.MaxLease.Milliseconds())
+	if p.bounds.RejectPersist {
+		p.failf("PERSIST is not allowed on this server: its --max-lease is %d ms", p.bounds.MaxLease.Milliseconds())
 	}
 	return semaphore.Persist
 }
 
-func (p *parser) cursor(argName string) uint64 {
+func (p *Parser) cursor(argName string) uint64 {
 	n, ok := parseUint(p.next(argName))
 	if !ok {
 		p.failf("%s must be 0 or a cursor from an earlier reply", argName)

@@ -1,0 +1,92 @@
+package command
+
+import (
+	"slices"
+)
+
+// BackendSpecs returns the commands that the backend executes, and SEM.POLL, which fetches their results.
+func BackendSpecs() []*Spec {
+	return slices.Concat(permitCommands(), managementCommands(), groupCommands())
+}
+
+func permitCommands() []*Spec {
+	return []*Spec{
+		{Name: "sem.acquire", Flags: Write | Blocking, parse: parseAcquire,
+			Usage: "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [ASYNC tag] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]" +
+				" [GROUP group] [PRIORITY ms] [MAXWAITERS n] [COST n] [OWNER id] [RETRYAFTER] [REASON]",
+			privileged: &privilegedOption{"CAPACITY", "sem.create"},
+			Summary:    "Acquires permits, and waits up to WAIT for them.",
+			Reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was granted in time."},
+		{Name: "sem.poll", Usage: "ms", Flags: Blocking | NoACL | NoMulti, parse: parsePoll,
+			Summary: "Fetches the results of this connection's ASYNC waits, and waits up to ms for the first.",
+			Reply:   "`[left, [[tag, result], ...]]`; see [Many waits on one connection](#many-waits-on-one-connection)."},
+		{Name: "sem.release", Usage: "key holder [TOKEN token] [OWNER id] [COST n] [FORCE]", Flags: Write | Fast, parse: parseRelease,
+			Summary: "Releases a holder's permits. COST replaces the estimate. FORCE tells the event log that the sender is not the holder.",
+			Reply:   "1, or 0 if it held none."},
+		{Name: "sem.renew", Usage: "key holder [LEASE ms | PERSIST] [TOKEN token] [REASON]", Flags: Write | Fast, parse: parseRenew,
+			Summary: "Restarts a holder's lease. REASON adds why the lease is short or has ended.",
+			Reply:   "The new lease, -1 for PERSIST, or 0 if the permit is no longer held. With `REASON`, `[lease, reason]`."},
+		{Name: "sem.cancel", Usage: "key holder [OWNER id]", Flags: Write | Fast, parse: parseCancel,
+			Summary: "Removes a holder from the wait queue.",
+			Reply:   "1, or 0 if it was not waiting."},
+		{Name: "sem.position", Usage: "key holder", Flags: Readonly | Fast, parse: parsePosition,
+			Summary: "Returns a holder's position in the wait queue of its group.",
+			Reply:   "1 for the first waiter, or 0 if it is not waiting."},
+		{Name: "sem.check", Usage: "key holder token", Flags: Readonly | Fast, parse: parseCheck,
+			Summary: "Checks whether the grant with this token is still held.",
+			Reply:   "1 or 0."},
+	}
+}
+
+// bucketUsage is the syntax of the token buckets, which both a semaphore and a group can have.
+const bucketUsage = " [RATE n ms [BURST b]] [BUDGET n ms [BURST b]]"
+
+// revisionUsage is the option with which a change names the revision that it expects.
+const revisionUsage = " [IFREVISION n]"
+
+func managementCommands() []*Spec {
+	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms] [GROUPLIMIT n] [MAXWAITERS n]" + bucketUsage
+	return []*Spec{
+		{Name: "sem.create", Usage: "key capacity" + settings + " [MINTOKEN token] [IFABSENT]", Flags: Write, parse: parseCreate,
+			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // it raises other semaphores' tokens too
+			Summary:    "Creates a semaphore, or confirms that it exists with these settings.",
+			Reply:      "`OK`, or `CONFLICT` if it exists with other settings."},
+		{Name: "sem.resize", Usage: "key [capacity]" + settings + revisionUsage, Flags: Write, parse: parseResize,
+			Summary: "Changes the capacity or the settings of a semaphore.",
+			Reply:   "`[capacity, in_use, available]`"},
+		{Name: "sem.pause", Usage: "key ms [GROUP group]" + revisionUsage, Flags: Write | Fast, parse: parsePause,
+			Summary: "Stops all grants, or those of one group, for a time, and keeps the queue. A shorter pause does not end a longer one, but 0 resumes.",
+			Reply:   "The time until the pause ends."},
+		{Name: "sem.delete", Usage: "key [FORCE]", Flags: Write, parse: parseDelete,
+			privileged: &privilegedOption{"FORCE", "sem.delete|force"},
+			Summary:    "Deletes a semaphore. FORCE deletes it even if permits are held.",
+			Reply:      "1, or 0 if it did not exist."},
+		{Name: "sem.reconcile", Usage: "key [CAPACITY n]", Flags: Write, parse: parseReconcile,
+			privileged: &privilegedOption{"CAPACITY", "sem.create"},
+			Summary:    "Restores lost permits in Redis mode. CAPACITY adopts a semaphore that was created directly in Redis.",
+			Reply:      "The number of restored permits; 0 in cluster mode."},
+		{Name: "sem.info", Usage: "key", Flags: Readonly, parse: parseInfo,
+			Summary: "Returns the state, settings and counters of a semaphore.",
+			Reply:   "A [map of fields](#seminfo-fields)."},
+		{Name: "sem.holders", Usage: "key [CURSOR cursor] [COUNT n] [MATCH pattern] [SLOTS]", Flags: Readonly, parse: parseHolders,
+			Summary: "Lists the holders. MATCH keeps those whose ID, label or group matches. SLOTS appends all slots to each row, as in SEM.ACQUIRE.",
+			Reply:   "`[cursor, [[holder, token, slot, permits, remaining_ms, held_ms, label, group, cost], ...]]`"},
+		{Name: "sem.waiters", Usage: "key [CURSOR cursor] [COUNT n] [MATCH pattern]", Flags: Readonly, parse: parseWaiters,
+			Summary: "Lists the waiters. Those of one group are in queue order. MATCH is as in SEM.HOLDERS.",
+			Reply:   "`[cursor, [[holder, permits, waited_ms, remaining_ms, label, group, priority_ms, cost], ...]]`"},
+		{Name: "sem.scan", Usage: "cursor [MATCH pattern] [COUNT n]", Flags: Readonly, parse: parseScan,
+			Summary: "Lists the semaphores.",
+			Reply:   "`[cursor, [key, ...]]`"},
+	}
+}
+
+func groupCommands() []*Spec {
+	return []*Spec{
+		{Name: "sem.group", Usage: "key group [LIMIT n] [WEIGHT n]" + bucketUsage + " [RESET]" + revisionUsage, Flags: Write | Admin, parse: parseGroup,
+			Summary: "Sets the limit, weight, rate or budget of a group. LIMIT 0 stops its grants. RESET removes the previous override.",
+			Reply:   "`OK`"},
+		{Name: "sem.groups", Usage: "key [CURSOR cursor] [COUNT n]", Flags: Readonly, parse: parseGroups,
+			Summary: "Lists the groups that hold permits, wait, are paused or have an override.",
+			Reply:   "`[cursor, [row, ...]]`; see [SEM.GROUPS columns](#semgroups-columns)."},
+	}
+}
