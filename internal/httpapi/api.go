@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
 )
@@ -30,7 +31,7 @@ func (s *Server) apiRoutes() http.Handler {
 	}
 	route("PUT /v1/semaphores/{name}", create)
 	route("DELETE /v1/semaphores/{name}", deleteSemaphore, "force")
-	route("POST /v1/semaphores/{name}/acquire", s.acquire)
+	route("POST /v1/semaphores/{name}/acquire", acquire)
 	route("POST /v1/semaphores/{name}/renew", renew)
 	route("POST /v1/semaphores/{name}/release", release)
 	route("POST /v1/semaphores/{name}/cancel", cancelWait)
@@ -40,11 +41,11 @@ func (s *Server) apiRoutes() http.Handler {
 	route("GET /v1/whoami", s.whoAmI, "semaphore")
 	route("GET /v1/health", s.getHealth)
 
-	// The cache wraps the limiter, so that a request that is answered from the cache does not wait for the limiter.
-	read := func(path string, l *limiter, op operation, parameters ...string) {
-		route("GET "+path, s.cache.wrap(l.wrap(op)), append(parameters, "cached")...)
+	// The cache wraps the gate, so that a request that is answered from the cache does not wait for the gate.
+	read := func(path string, gate *limit.Gate, op operation, parameters ...string) {
+		route("GET "+path, s.cache.wrap(gated(gate, op)), append(parameters, "cached")...)
 	}
-	reads := newLimiter(maxConcurrentReads)
+	reads := limit.NewGate(maxConcurrentReads)
 	read("/v1/semaphores", reads, listSemaphores, "match", "cursor", "count")
 	read("/v1/semaphores/{name}", reads, getSemaphore)
 	read("/v1/semaphores/{name}/holders", reads, listHolders, "match", "cursor", "count")
@@ -52,9 +53,9 @@ func (s *Server) apiRoutes() http.Handler {
 	read("/v1/semaphores/{name}/groups", reads, listGroups, "cursor", "count")
 	read("/v1/semaphores/{name}/overview", reads, getOverview, "count")
 
-	// These reads need no backend, and have their own limiter. Operators need them most when there is no leader, and the
-	// other reads then fill their limiter while they wait for one.
-	localReads := newLimiter(maxConcurrentReads)
+	// These reads need no backend, and have their own gate. Operators need them most when there is no leader, and the
+	// other reads then fill their gate while they wait for one.
+	localReads := limit.NewGate(maxConcurrentReads)
 	read("/v1/nodes", localReads, listNodes)
 	read("/v1/semaphores/{name}/history", localReads, s.getHistory)
 

@@ -57,7 +57,9 @@ func (s *Server) login(r *http.Request) (*server.Session, error) {
 		}
 	}
 
-	s.conns.markLoggedIn(connOf(r), session.User().Name)
+	conn := connOf(r)
+	conn.user = session.User().Name
+	conn.slot.Use(conn.user)
 	return session, nil
 }
 

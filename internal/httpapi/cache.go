@@ -13,7 +13,7 @@ const (
 	cacheLifetime = time.Second
 	// maxCacheBytes limits the cache, because a client can invent any number of URIs.
 	maxCacheBytes = 16 << 20
-	// maxCachedResponse has room for what the console reads. A larger response always passes the limiter. Otherwise a
+	// maxCachedResponse has room for what the console reads. A larger response always passes the gate. Otherwise a
 	// client could request it so fast that the charges push everyone else out of Config.Buffers.
 	maxCachedResponse = 512 << 10
 	// cacheEntryOverhead is about the memory of an entry, apart from its URI and body.

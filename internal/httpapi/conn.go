@@ -10,6 +10,7 @@ import (
 	"runtime"
 
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/socket"
 )
 
@@ -19,18 +20,11 @@ const maxHeaderLines = 200
 
 var errTooManyLines = errors.New("the header has too many lines")
 
-// client identifies the sender of requests, so that limits can be shared fairly. The address tells clients apart if they
-// have the same user, as all do on a server without users.
-type client struct {
-	user    string // empty without a login
-	address string // the IP address
-}
-
 // listener wraps each connection in a conn.
 type listener struct {
 	net.Listener
-	cfg *Config
-	tls *socket.TLS // nil without TLS
+	server *Server
+	tls    *socket.TLS // nil without TLS
 }
 
 func (l listener) Accept() (net.Conn, error) {
@@ -41,7 +35,7 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newConn(socket.New(accepted, l.tls), l.cfg), nil
+	return l.server.newConn(socket.New(accepted, l.tls)), nil
 }
 
 // conn is a client's connection. It enforces maxHeaderLines, and must therefore lie above TLS. That hides TLS from
@@ -51,14 +45,42 @@ type conn struct {
 
 	log     *slog.Logger
 	account *budget.Account // holds the bytes of the current request or response; only the handler uses it
+	slot    *limit.Slot
+	user    string // of the last request with a login
+
+	keepAtShutdown func() bool // call it once the connection has a request
 
 	// Only Read changes these fields.
 	lines       int  // complete lines since the last empty one
 	lineHasText bool // the current line is not empty
 }
 
-func newConn(sock *socket.Conn, cfg *Config) *conn {
-	return &conn{Conn: sock, log: cfg.Logger, account: cfg.Buffers.NewAccount(sock.RemoteAddr().String(), sock.Abort)}
+func (s *Server) newConn(sock *socket.Conn) *conn {
+	return &conn{
+		Conn:    sock,
+		log:     s.cfg.Logger,
+		slot:    s.conns.Add(sock.IP(), sock.Abort),
+		account: s.cfg.Buffers.NewAccount(sock.RemoteAddr().String(), sock.Abort),
+
+		// At shutdown, net/http would wait five seconds for a connection that has sent no request.
+		keepAtShutdown: context.AfterFunc(s.running, sock.Abort),
+	}
+}
+
+// trackConn is an http.Server.ConnState hook.
+func trackConn(accepted net.Conn, state http.ConnState) {
+	c := accepted.(*conn)
+	if state == http.StateNew {
+		return
+	}
+	c.keepAtShutdown()
+
+	switch state {
+	case http.StateClosed:
+		c.slot.Remove()
+	case http.StateActive:
+		c.slot.Use(c.user)
+	}
 }
 
 // Read fails if the client sends more than maxHeaderLines lines without an empty one, which is what ends a header. It

@@ -56,7 +56,7 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 		snapshot = s.cfg.Exporter.Scrape()
 	}
 
-	resp := s.scrapes.run(r, user.Name, func() response { return s.metricsResponse(r, user, snapshot) })
+	resp := readInside(s.scrapes, r, user.Name, func() response { return s.metricsResponse(r, user, snapshot) })
 	resp.ServeHTTP(w, r)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/history"
 	"github.com/semserver/semserver/internal/httpapi/console"
+	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/metrics"
 	"github.com/semserver/semserver/internal/socket"
@@ -77,9 +78,12 @@ type Server struct {
 	commands atomic.Pointer[server.Server] // runs the API's commands; nil until Attach
 	draining atomic.Bool                   // set by Drain
 
-	conns    *connLimit
+	running context.Context // ends when Shutdown begins
+	stop    context.CancelFunc
+
+	conns    *limit.Conns
 	cache    cache
-	scrapes  *limiter // lets one scrape at a time encode its response
+	scrapes  *limit.Gate // lets one scrape at a time encode its response
 	warnings *loglimit.Limiter
 }
 
@@ -87,10 +91,11 @@ type Server struct {
 func New(cfg Config) *Server {
 	s := &Server{
 		cfg:      cfg,
-		conns:    newConnLimit(cfg.MaxConns),
-		scrapes:  newLimiter(1),
+		conns:    newConns(cfg.MaxConns),
+		scrapes:  limit.NewGate(1),
 		warnings: loglimit.New(cfg.Logger, loglimit.Interval),
 	}
+	s.running, s.stop = context.WithCancel(context.Background())
 	s.http = http.Server{
 		Handler:           s.routes(),
 		ReadHeaderTimeout: readHeaderTimeout,
@@ -99,7 +104,7 @@ func New(cfg Config) *Server {
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelError), // panics, and a failing accept
-		ConnState:         s.conns.track,
+		ConnState:         trackConn,
 		ConnContext:       withConn,
 	}
 	return s
@@ -111,11 +116,11 @@ func (s *Server) Attach(commands *server.Server) { s.commands.Store(commands) }
 // ServeTLS is like Serve, but uses TLS. It calls config for each connection. The configuration must not offer
 // HTTP/2, because the limits assume one request at a time per connection.
 func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
-	return s.serve(listener{Listener: l, cfg: &s.cfg, tls: socket.NewTLS(config)})
+	return s.serve(listener{Listener: l, server: s, tls: socket.NewTLS(config)})
 }
 
 // Serve accepts connections on l and closes l when it returns. It returns nil after Shutdown.
-func (s *Server) Serve(l net.Listener) error { return s.serve(listener{Listener: l, cfg: &s.cfg}) }
+func (s *Server) Serve(l net.Listener) error { return s.serve(listener{Listener: l, server: s}) }
 
 func (s *Server) serve(l listener) error {
 	err := s.http.Serve(l)
@@ -130,7 +135,7 @@ func (s *Server) Drain() { s.draining.Store(true) }
 
 // Shutdown closes the listener, waits for active requests until ctx ends, and closes all connections.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.conns.closePending() // net/http would wait five seconds for connections that have sent no request
+	s.stop()
 
 	err := s.http.Shutdown(ctx)
 	timedOut := err != nil && errors.Is(err, ctx.Err())

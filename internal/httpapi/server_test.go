@@ -45,7 +45,7 @@ func newServer(e *backend, g prometheus.Gatherer) *Server { return New(newConfig
 func get(t *testing.T, s *Server, method, path string) (status int, body string, header http.Header) {
 	t.Helper()
 	raw, _ := net.Pipe()
-	ctx := withConn(t.Context(), newConn(socket.New(raw, nil), &s.cfg))
+	ctx := withConn(t.Context(), s.newConn(socket.New(raw, nil)))
 	w := httptest.NewRecorder()
 	s.http.Handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, path, nil))
 	return w.Code, w.Body.String(), w.Header()

@@ -8,13 +8,11 @@ import (
 )
 
 // acquire runs SEM.ACQUIRE. If the request may wait, its connection is protected from eviction until the wait ends.
-func (s *Server) acquire(r *request) response {
+func acquire(r *request) response {
 	noPermit := errNoPermit
 	if mayWait(r.body) {
-		conn := connOf(r.Request)
-		pinned := s.conns.pin(conn)
-		if pinned {
-			defer s.conns.unpin(conn)
+		if pinForLongPoll(r) {
+			defer connOf(r.Request).slot.Unpin()
 		} else {
 			// The client cannot have another long poll, but it needs none if a permit is free.
 			r.session.DisableWaiting()

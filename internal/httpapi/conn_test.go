@@ -95,7 +95,7 @@ func TestIdleConnectionsDoNotBlockProbes(t *testing.T) {
 func TestShutdownDoesNotWaitForIdleConnections(t *testing.T) {
 	s := newLimited(&backend{}, 2)
 	c := dial(t, serve(t, s))
-	testutil.Until(t, "the connection is accepted", func() bool { return s.conns.length() > 0 })
+	testutil.Until(t, "the connection is accepted", func() bool { return s.conns.CountAt("127.0.0.1") > 0 })
 	began := time.Now()
 
 	err := s.Shutdown(context.Background())
@@ -120,10 +120,4 @@ func TestShutdownClosesSlowRequestsAtTheDeadline(t *testing.T) {
 	}
 
 	wantClosed(t, c)
-}
-
-func (l *connLimit) length() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.conns)
 }

@@ -1,0 +1,128 @@
+package limit
+
+import (
+	"container/heap"
+	"container/list"
+)
+
+// ranking orders the evictable connections. A flood can come from as many addresses as there are connections, so each
+// user has a heap of its addresses. The users are few, and are scanned.
+type ranking struct {
+	users   map[string]*userSlots   // has no empty entries
+	clients map[Client]*clientSlots // has no empty entries
+	clock   uint64                  // counts the calls of add, and so orders the slots by their last use
+}
+
+// userSlots holds the evictable connections of one user. It is a [heap.Interface] with the greediest client on top.
+type userSlots struct {
+	count   int
+	clients []*clientSlots
+}
+
+// clientSlots holds the evictable connections of one client.
+type clientSlots struct {
+	slots list.List // of *Slot, least recently used first
+	index int       // in userSlots.clients
+}
+
+func newRanking() ranking {
+	return ranking{users: map[string]*userSlots{}, clients: map[Client]*clientSlots{}}
+}
+
+// add adds a slot as the most recently used one.
+func (r *ranking) add(s *Slot) {
+	r.clock++
+	s.lastUse = r.clock
+
+	user := r.users[s.client.User]
+	if user == nil {
+		user = &userSlots{}
+		r.users[s.client.User] = user
+	}
+	user.count++
+
+	if client := r.clients[s.client]; client != nil {
+		s.element = client.slots.PushBack(s)
+		heap.Fix(user, client.index)
+		return
+	}
+
+	client := &clientSlots{}
+	s.element = client.slots.PushBack(s)
+	r.clients[s.client] = client
+	heap.Push(user, client)
+}
+
+func (r *ranking) remove(s *Slot) {
+	user := r.users[s.client.User]
+	user.count--
+	if user.count == 0 {
+		delete(r.users, s.client.User)
+	}
+
+	client := r.clients[s.client]
+	if client.slots.Len() > 1 {
+		client.slots.Remove(s.element)
+		heap.Fix(user, client.index)
+		return
+	}
+	heap.Remove(user, client.index)
+	delete(r.clients, s.client)
+}
+
+// first returns the next slot to evict, or nil if there is none.
+func (r *ranking) first() *Slot {
+	var greediest *userSlots
+	for _, user := range r.users {
+		if greediest == nil || user.before(greediest) {
+			greediest = user
+		}
+	}
+
+	if greediest == nil {
+		return nil
+	}
+	return greediest.clients[0].oldest()
+}
+
+// before reports whether u loses a connection before other does.
+func (u *userSlots) before(other *userSlots) bool {
+	if u.count != other.count {
+		return u.count > other.count
+	}
+	return u.clients[0].before(other.clients[0])
+}
+
+// before reports whether c loses a connection before other does.
+func (c *clientSlots) before(other *clientSlots) bool {
+	if c.slots.Len() != other.slots.Len() {
+		return c.slots.Len() > other.slots.Len()
+	}
+	return c.oldest().lastUse < other.oldest().lastUse
+}
+
+func (c *clientSlots) oldest() *Slot { return c.slots.Front().Value.(*Slot) }
+
+func (u *userSlots) Len() int { return len(u.clients) }
+
+func (u *userSlots) Less(i, j int) bool { return u.clients[i].before(u.clients[j]) }
+
+func (u *userSlots) Swap(i, j int) {
+	u.clients[i], u.clients[j] = u.clients[j], u.clients[i]
+	u.clients[i].index = i
+	u.clients[j].index = j
+}
+
+func (u *userSlots) Push(x any) {
+	client := x.(*clientSlots)
+	client.index = len(u.clients)
+	u.clients = append(u.clients, client)
+}
+
+func (u *userSlots) Pop() any {
+	last := len(u.clients) - 1
+	client := u.clients[last]
+	u.clients[last] = nil
+	u.clients = u.clients[:last]
+	return client
+}
