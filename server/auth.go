@@ -29,7 +29,7 @@ func (c *conn) authenticate(name, password string) error {
 
 	// The HTTP server limits the connections of sessions.
 	if !c.isSession {
-		if err := c.establish(name); err != nil {
+		if err := c.pin(name); err != nil {
 			return err
 		}
 	}

@@ -17,8 +17,8 @@ const maxBatchBytes = 64 << 10
 // of request. One is a blocking SEM.ACQUIRE, because later commands must not run until it has its reply. The other
 // is a listing, such as SEM.HOLDERS, so that only one page of rows is in memory at a time.
 func (c *conn) addToBatch(call *command.Call, size int) {
-	if err := c.reserveRows(call.Rows); err != nil {
-		c.writeError(err) // reserveRows has executed the batch
+	if err := c.enterListings(call.Rows); err != nil {
+		c.writeError(err) // enterListings has executed the batch
 		return
 	}
 

@@ -37,38 +37,41 @@ func (c *conn) chargeBuffers() {
 	c.account.Set(bytes + c.execMemory)
 }
 
-// reserveRows waits until a listing may run. If it returns nil, the caller must call releaseRows, and must not wait
-// for the client until then.
-func (c *conn) reserveRows(rows int) error {
-	inProgress := c.server.rowsInProgress
-	if rows == 0 || inProgress.TryAcquire(int64(rows)) {
+// enterListings waits until a listing with this many rows may run. If it returns nil, the caller must call leaveListings,
+// and must not wait for the client until then.
+func (c *conn) enterListings(rows int) error {
+	if rows == 0 {
 		return nil
 	}
 
-	// The earlier commands of a pipeline may be renewals, so they must not wait with the listing.
-	c.execBatch()
-	c.flush()
+	leave, ok := c.server.listings.TryEnter(c.client(), rows)
+	if !ok {
+		// The earlier commands of a pipeline may be renewals, so they must not wait with the listing.
+		c.execBatch()
+		c.flush()
 
-	ctx, cancel := context.WithTimeout(context.Background(), listingQueueTimeout)
-	defer cancel()
-	if err := inProgress.Acquire(ctx, int64(rows)); err != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), listingQueueTimeout)
+		defer cancel()
+		leave, ok = c.server.listings.Enter(ctx, c.client(), rows)
+	}
+	if !ok {
 		return errTooManyListings
 	}
+	c.leaveGate = leave
 	return nil
 }
 
-// releaseRows charges the encoded listing to the budget, and only then lets the next one begin.
-func (c *conn) releaseRows(rows int) {
+// leaveListings charges the encoded listing to the budget, and only then lets the next one begin.
+func (c *conn) leaveListings() {
 	c.chargeBuffers()
-	c.server.rowsInProgress.Release(int64(rows))
+	c.leaveGate()
+	c.leaveGate = nil
 }
 
-// encodePages encodes the replies to the listings among calls into c.pages, and releases the rows that were reserved
-// for them. replies is the result of callBackend.
+// encodePages encodes the replies to the listings among calls into c.pages, and leaves the gate. replies is the result of callBackend.
 //
 // The pages cannot go into the write buffer yet, because the replies before them may have to wait for the client.
 func (c *conn) encodePages(calls []command.Call, replies []semaphore.Reply) {
-	rows := 0
 	for i := range calls {
 		call := &calls[i]
 		if call.Request == nil {
@@ -83,11 +86,10 @@ func (c *conn) encodePages(calls []command.Call, replies []semaphore.Reply) {
 		c.pages = append(c.pages, c.out.Aside(func() { c.encodeReply(call, *reply) }))
 
 		reply.Value = nil // frees the rows
-		rows += call.Rows
 	}
 
-	if rows > 0 {
-		c.releaseRows(rows)
+	if c.leaveGate != nil {
+		c.leaveListings()
 	}
 }
 

@@ -61,14 +61,15 @@ func handleBackup(c *conn, _ []string) (any, error) {
 	if backups == nil {
 		return nil, errNoBackups
 	}
-	if !c.server.backupsInProgress.TryAcquire(1) {
+	leave, ok := c.server.backups.TryEnter(c.client(), 1)
+	if !ok {
 		return nil, errTooManyBackups
 	}
-	defer c.server.backupsInProgress.Release(1)
+	defer leave()
 
 	// Config.WriteTimeout does not stop a client that reads slowly but steadily.
-	limit := time.AfterFunc(c.server.backupTime, c.socket.Abort)
-	defer limit.Stop()
+	timeout := time.AfterFunc(c.server.backupTime, c.socket.Abort)
+	defer timeout.Stop()
 
 	c.flush()
 	var backup Backup

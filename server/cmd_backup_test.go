@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/backupfile"
+	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -52,7 +53,10 @@ func startWithHugeBackup(t *testing.T) *testServer {
 
 func (r *testServer) awaitNoBackup(t *testing.T) {
 	t.Helper()
-	testutil.Until(t, "all backups have ended", func() bool { return r.backupsInProgress.TryAcquire(maxBackups) })
+	testutil.Until(t, "all backups have ended", func() bool {
+		_, ok := r.backups.TryEnter(limit.Client{}, maxBackups)
+		return ok
+	})
 }
 
 func TestStalledBackupsAreLimitedInNumber(t *testing.T) {

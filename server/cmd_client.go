@@ -152,10 +152,10 @@ func (c *conn) clientType() string {
 
 func handleClientList(c *conn, args []string) (any, error) {
 	// The reply has a row for each connection and no COUNT, so it runs alone among the listings.
-	if err := c.reserveRows(maxRowsInProgress); err != nil {
+	if err := c.enterListings(maxRowsInProgress); err != nil {
 		return nil, err
 	}
-	defer c.releaseRows(maxRowsInProgress)
+	defer c.leaveListings()
 
 	conns, err := c.server.filterConns(args)
 	if err != nil {

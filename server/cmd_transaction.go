@@ -125,7 +125,7 @@ func handleExec(c *conn, _ []string) (any, error) {
 		}
 	}
 
-	if err := c.reserveRows(rows); err != nil {
+	if err := c.enterListings(rows); err != nil {
 		return nil, err
 	}
 	c.chargeBuffers()

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"container/list"
 	"context"
 	"net"
 	"runtime"
@@ -11,6 +10,7 @@ import (
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
@@ -32,14 +32,14 @@ type conn struct {
 	stream     *stream.Stream
 	out        *stream.Writer // that of stream
 	closing    bool           // the connection closes after the next flush
-	pending    *list.Element  // this connection's entry in Server.pending; nil once it is established
+	slot       *limit.Slot    // in Server.slots
+	pinned     bool           // the client has logged in, so its slot cannot be evicted
 	users      *userSet       // the version of the users that refreshUser saw last
 	user       *acl.User      // the client's user. Invariant: it belongs to users.
 	parser     command.Parser
 	requests   []semaphore.Request // scratch space for callBackend
 	tx         *transaction        // nil outside MULTI
 	execMemory int                 // the memory of the transaction that EXEC is executing, or 0
-	usage      *usage              // counts this connection; nil until it is established
 	channels   []string            // the channels that the client has subscribed to
 
 	// batch holds the pipelined requests that the backend has not seen yet.
@@ -52,7 +52,8 @@ type conn struct {
 	gatherer      gatherer
 
 	// pages holds the encoded replies to listings, from the backend's answer until they are written.
-	pages [][]byte
+	pages     [][]byte
+	leaveGate func() // set from enterListings until the listings are encoded
 
 	// unsent lists the grants in out.buf that flush may have to revoke, in the order of their offsets. It lists
 	// only revocable grants.
@@ -279,3 +280,6 @@ func formatAddr(a net.Addr) string {
 	}
 	return a.String()
 }
+
+// client returns who the connection is to a gate.
+func (c *conn) client() limit.Client { return limit.Client{User: c.user.Name, Address: c.socket.IP()} }

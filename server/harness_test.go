@@ -297,5 +297,5 @@ func (c *client) readToEOF() string {
 
 // newTestConn returns a connection that is not being served, for testing a single step.
 func newTestConn(change ...func(*Config)) *conn {
-	return New(newFake(), testConfig(change...)).newConn(socket.New(&replayConn{}, nil))
+	return New(newFake(), testConfig(change...)).admit(socket.New(&replayConn{}, nil))
 }

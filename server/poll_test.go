@@ -207,7 +207,8 @@ func TestDiscardedWaitsHangUpBeforeGrantsAreRevoked(t *testing.T) {
 
 func TestWaitsHangUpBeforeAGrantInTheBufferIsRevoked(t *testing.T) {
 	heldInBubble(t, func(t *testing.T, r *testServer, a *client) {
-		c := r.newConn(socket.New(&replayConn{}, nil))
+		c := r.admit(socket.New(&replayConn{}, nil))
+		defer r.unregister(c)
 		for _, holder := range []string{"b", "c"} {
 			c.dispatch(command.Words("SEM.ACQUIRE", "k", "HOLDER", holder, "WAIT", "60000", "ASYNC", holder))
 		}

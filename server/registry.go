@@ -6,12 +6,17 @@ import (
 	"slices"
 	"time"
 
+	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/semaphore"
 )
 
 // evictAfter is the age at which a full server may evict a connection that has not yet run an authenticated command.
 // Without eviction, an attacker could lock everyone out by opening connections and sending nothing.
 const evictAfter = time.Second
+
+// userConnsFactor lets one of several users have nine tenths of the connections that the others have left, so that an
+// operator can still log in. See [limit.Share].
+const userConnsFactor = 9
 
 // register adds a connection to the server, or returns the reason for rejecting it.
 func (s *Server) register(c *conn) error {
@@ -28,68 +33,47 @@ func (s *Server) register(c *conn) error {
 		return semaphore.ErrShutdown
 	}
 
-	perIP := s.cfg.MaxClientsPerAddress
-	if perIP > 0 && !c.socket.IsLocal() && s.connsPerIP[c.socket.IP()] >= perIP {
+	address := c.socket.IP()
+	perAddress := s.cfg.MaxClientsPerAddress
+	if perAddress > 0 && !c.socket.IsLocal() && s.slots.CountAt(address) >= perAddress {
 		return errMaxClients
 	}
-	if len(s.conns) >= s.cfg.MaxClients {
-		evicted := s.evictOldestLocked()
-		if !evicted {
-			return errMaxClients
-		}
+	c.slot = s.slots.Add(address, c.socket.Abort)
+	if c.slot == nil {
+		return errMaxClients
 	}
 
 	s.wg.Add(1)
 	s.conns[c.id] = c
-	s.connsPerIP[c.socket.IP()]++
-	c.pending = s.pending.PushBack(c)
 	s.metrics.connections.Inc()
 	return nil
 }
 
 func (s *Server) unregister(c *conn) {
-	s.markEstablished(c) // removes it from the pending connections
-	c.leaveUsage()
+	c.slot.Remove()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c.id)
-	s.connsPerIP[c.socket.IP()]--
-	if s.connsPerIP[c.socket.IP()] == 0 {
-		delete(s.connsPerIP, c.socket.IP())
-	}
 	s.metrics.connections.Dec()
 	s.wg.Done()
 }
 
-// markEstablished removes c from the pending connections, so that it can no longer be evicted. Only c's goroutine
-// may call it.
-func (s *Server) markEstablished(c *conn) {
-	if c.pending == nil {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.pending.Remove(c.pending) // does nothing if c was evicted
-	c.pending = nil
-}
-
-// evictOldestLocked closes the oldest pending connection. It returns false if none is old enough.
-func (s *Server) evictOldestLocked() bool {
-	front := s.pending.Front()
-	if front == nil {
-		return false
-	}
-	oldest := front.Value.(*conn)
-	if time.Since(oldest.created) < evictAfter {
-		return false
+// pin counts the connection as one of a user's, and protects it from eviction. If the user has its share, it returns an
+// error, and the connection closes after sending it.
+func (c *conn) pin(user string) error {
+	var share limit.Share
+	if c.users.shared {
+		share.User = userConnsFactor
 	}
 
-	// Its goroutine notices the closed socket and unregisters it.
-	s.pending.Remove(front)
-	oldest.socket.Abort()
-	s.metrics.rejected.Inc()
-	return true
+	if !c.slot.Pin(user, share) {
+		c.server.metrics.rejected.Inc()
+		c.closing = true
+		return errMaxUserClients
+	}
+	c.pinned = true
+	return nil
 }
 
 // allConns returns the open connections in no particular order. It holds the server's lock while it copies all of

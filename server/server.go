@@ -1,7 +1,6 @@
 package server
 
 import (
-	"container/list"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -13,13 +12,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	weighted "golang.org/x/sync/semaphore"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
@@ -43,57 +41,58 @@ type Server struct {
 	runID      string
 	backupTime time.Duration // maxBackupTime, except in tests
 
-	templates         command.Templates
-	calls             []prometheus.Counter // by the index of the command
-	lastConnID        atomic.Uint64
-	streams           stream.Port
-	buffers           *budget.Budget
-	rowsInProgress    *weighted.Weighted // see maxRowsInProgress
-	backupsInProgress *weighted.Weighted // see maxBackups
-	usages            sync.Map           // from a user's name to its *usage
-	warnings          *loglimit.Limiter
-	tlsRejections     chan struct{} // limits the goroutines of rejectTLS; each holds one element
+	templates     command.Templates
+	calls         []prometheus.Counter // by the index of the command
+	lastConnID    atomic.Uint64
+	streams       stream.Port
+	buffers       *budget.Budget
+	slots         *limit.Conns
+	listings      *limit.Gate // counts rows; see maxRowsInProgress
+	backups       *limit.Gate // see maxBackups
+	usages        sync.Map    // from a user's name to its *usage
+	warnings      *loglimit.Limiter
+	tlsRejections *limit.Gate // see maxTLSRejections
 
 	// Invariant: nothing is added to wg once running has ended. mu is held both to add to wg and to call stop.
 	running context.Context // ends when Shutdown begins
 	stop    context.CancelFunc
 	wg      sync.WaitGroup // counts listeners, connections, rejections and calls of Session.Do
 
-	mu         sync.Mutex // guards the fields below
-	listeners  map[net.Listener]struct{}
-	conns      map[uint64]*conn
-	connsPerIP map[string]int
-
-	// pending lists the connections (*conn) that have not yet run an authenticated command, oldest first. A full
-	// server may evict them to make room. All other connections are called established.
-	pending list.List
+	mu        sync.Mutex // guards the fields below
+	listeners map[net.Listener]struct{}
+	conns     map[uint64]*conn
 }
 
 // New returns a server for backend. The configuration must pass [Config.Validate].
 func New(backend semaphore.Backend, cfg Config) *Server {
 	s := &Server{
-		backend:           backend,
-		cfg:               cfg,
-		metrics:           cfg.Metrics,
-		commands:          newCommandTable(),
-		users:             cfg.Users,
-		started:           time.Now(),
-		runID:             rand.Text(),
-		streams:           stream.Port{RequestTimeout: cfg.HandshakeTimeout, IdleTimeout: cfg.IdleTimeout},
-		backupTime:        maxBackupTime,
-		buffers:           cfg.Buffers,
-		rowsInProgress:    weighted.NewWeighted(maxRowsInProgress),
-		backupsInProgress: weighted.NewWeighted(maxBackups),
-		warnings:          loglimit.New(cfg.Logger, loglimit.Interval),
-		tlsRejections:     make(chan struct{}, maxTLSRejections),
-		listeners:         map[net.Listener]struct{}{},
-		conns:             map[uint64]*conn{},
-		connsPerIP:        map[string]int{},
+		backend:       backend,
+		cfg:           cfg,
+		metrics:       cfg.Metrics,
+		commands:      newCommandTable(),
+		users:         cfg.Users,
+		started:       time.Now(),
+		runID:         rand.Text(),
+		streams:       stream.Port{RequestTimeout: cfg.HandshakeTimeout, IdleTimeout: cfg.IdleTimeout},
+		backupTime:    maxBackupTime,
+		buffers:       cfg.Buffers,
+		listings:      limit.NewGate(maxRowsInProgress),
+		backups:       limit.NewGate(maxBackups),
+		warnings:      loglimit.New(cfg.Logger, loglimit.Interval),
+		tlsRejections: limit.NewGate(maxTLSRejections),
+		listeners:     map[net.Listener]struct{}{},
+		conns:         map[uint64]*conn{},
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
 	if s.metrics == nil {
 		s.metrics = NewMetrics(nil)
 	}
+	s.slots = limit.NewConns(limit.ConnsConfig{
+		Max:       cfg.MaxClients,
+		MaxPinned: cfg.MaxClients,
+		Grace:     evictAfter,
+		OnEvict:   s.metrics.rejected.Inc,
+	})
 	if s.buffers == nil {
 		s.buffers = budget.New(budget.DefaultLimit, cfg.Logger, nil)
 	}

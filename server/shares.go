@@ -15,7 +15,6 @@ const maxResultBytes = budget.DefaultLimit
 // usage counts what one user has on this server. If there are several users, none may use up a limit that all of them
 // share.
 type usage struct {
-	conns atomic.Int64 // established connections
 	waits atomic.Int64 // open waits and unfetched results
 }
 
@@ -28,52 +27,17 @@ func (s *Server) usageOf(name string) *usage {
 	return u.(*usage)
 }
 
-// maxConnsPerUser leaves a tenth of the connections to the other users, so that an operator can still log in.
-func (s *Server) maxConnsPerUser() int64 {
-	reserved := max(1, s.cfg.MaxClients/10)
-	return int64(max(1, s.cfg.MaxClients-reserved))
-}
-
 // maxWaitsPerUser is only a tenth of Limits.MaxWaitersAll. In cluster mode that limit covers all nodes, and a user can
 // connect to each of them.
 func (s *Server) maxWaitsPerUser() int64 {
 	return int64(max(1, s.cfg.Limits.MaxWaitersAll/10))
 }
 
-// establish counts the connection as one of a user's, and protects it from eviction. If the user has too many, it
-// returns an error, and the connection closes after sending it.
-func (c *conn) establish(user string) error {
-	next := c.server.usageOf(user)
-	if next == c.usage {
-		return nil
-	}
-
-	conns := next.conns.Add(1)
-	if c.users.shared && conns > c.server.maxConnsPerUser() {
-		next.conns.Add(-1)
-		c.server.metrics.rejected.Inc()
-		c.closing = true
-		return errMaxUserClients
-	}
-
-	c.leaveUsage()
-	c.usage = next
-	c.server.markEstablished(c)
-	return nil
-}
-
-// leaveUsage stops counting the connection as one of its user's.
-func (c *conn) leaveUsage() {
-	if c.usage != nil {
-		c.usage.conns.Add(-1)
-	}
-}
-
 // applyShares keeps a call within the shares of its user. It returns an error if the user has too many connections.
 func (c *conn) applyShares(call *command.Call) error {
-	// A client of the default user need not send AUTH, so its first other command establishes the connection.
-	if c.usage == nil && !call.Spec.Has(command.NoAuth) {
-		if err := c.establish(c.user.Name); err != nil {
+	// A client of the default user need not send AUTH, so its first other command pins the connection.
+	if !c.pinned && !call.Spec.Has(command.NoAuth) {
+		if err := c.pin(c.user.Name); err != nil {
 			return err
 		}
 	}

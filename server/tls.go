@@ -59,21 +59,20 @@ func (c *conn) handshakeFailed(err error) {
 // If it only closed the connection, a full server would look like one that is down, and the client might start its
 // work without a permit. If maxTLSRejections handshakes are already running, the client gets no reason.
 func (s *Server) rejectTLS(c *conn, reason error) {
-	select {
-	case s.tlsRejections <- struct{}{}:
-	default:
+	leave, ok := s.tlsRejections.TryEnter(c.client(), 1)
+	if !ok {
 		c.socket.Abort()
 		return
 	}
 	if !s.addTask() {
-		<-s.tlsRejections
+		leave()
 		c.socket.Abort()
 		return
 	}
 
 	go func() {
 		defer s.wg.Done()
-		defer func() { <-s.tlsRejections }()
+		defer leave()
 		defer c.socket.Abort()
 
 		c.socket.SetDeadline(time.Now().Add(rejectionTimeout))
