@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -201,7 +202,7 @@ func (ws *waits) onReply(tag string, reply any) {
 	if w == nil {
 		return // a faulty server has sent the result before the reply
 	}
-	if _, queued := reply.(resp.Simple); !queued { // the only status is "WAITING ms"
+	if status, _ := reply.(resp.Simple); !strings.HasPrefix(string(status), "WAITING ") {
 		ws.settle(w, reply)
 		return
 	}

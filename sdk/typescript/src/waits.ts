@@ -139,8 +139,7 @@ export class Waits {
       this.#unansweredAcquires--;
       if (this.#queue.size > 0) this.#failover.requestWrite();
 
-      // The only status is "WAITING ms".
-      if (typeof reply === "string") this.#onWaiting();
+      if (typeof reply === "string" && reply.startsWith("WAITING ")) this.#onWaiting();
       else this.#onResult(connection, tag, reply);
     });
   }
