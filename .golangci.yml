@@ -125,6 +125,10 @@ linters:
         - (net.Conn).SetReadDeadline
         - (net.Conn).SetWriteDeadline
         - (net.Listener).Close
+        - (*github.com/semserver/semserver/internal/socket.Conn).Close
+        - (*github.com/semserver/semserver/internal/socket.Conn).SetDeadline
+        - (*github.com/semserver/semserver/internal/socket.Conn).SetReadDeadline
+        - (*github.com/semserver/semserver/internal/socket.Conn).SetWriteDeadline
         # Socket options are best effort.
         - (*net.TCPConn).SetKeepAliveConfig
         - (syscall.RawConn).Control

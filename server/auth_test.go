@@ -2,7 +2,6 @@ package server
 
 import (
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -10,15 +9,11 @@ import (
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/loglimit"
-	"github.com/semserver/semserver/internal/socket"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-// withPassword requires the password "sesame".
-func withPassword(c *Config) {
-	c.Users = &Users{}
-	c.Users.store(acl.FromPasswords(acl.Passwords{Default: "sesame"}), false)
-}
+func withPassword(c *Config) { c.Users = session.FixedUsers(acl.Passwords{Default: "sesame"}) }
 
 // login connects as a user whose password is "sesame".
 func (r *testServer) login(t testing.TB, user string) *client {
@@ -69,7 +64,7 @@ func TestFailedLoginLogIsRateLimited(t *testing.T) {
 		if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `msg="authentication failed" client=pipe user=default`) {
 			t.Errorf("got %s, want one line that names client and user", got)
 		}
-		if n := metricValue(r.metrics.errors.WithLabelValues("WRONGPASS")); n != 20 {
+		if n := r.metric(t, "errors_total WRONGPASS"); n != 20 {
 			t.Errorf("%v failures counted, want 20", n)
 		}
 
@@ -86,24 +81,11 @@ func TestOnlyWrongPasswordsAreDelayed(t *testing.T) {
 		began := time.Now()
 		c := r.pipe(t).raw(strings.Repeat(request("AUTH guess"), 9) + request("AUTH sesame"))
 		c.want(strings.Repeat(wrongPass, 9) + "+OK\r\n")
-		r.Login(socket.New(&replayConn{}, nil), &Credentials{User: "default", Password: "guess"})
 
-		if got, want := time.Since(began), 10*failedLoginDelay; got != want {
-			t.Errorf("10 wrong passwords and a right one took %v, want %v", got, want)
+		if got, want := time.Since(began), 9*session.WrongPasswordDelay; got != want {
+			t.Errorf("9 wrong passwords and a right one took %v, want %v", got, want)
 		}
 	}, withPassword)
-}
-
-func TestAHalfCloseDoesNotSpeedUpTheGuessesOfASession(t *testing.T) {
-	r := start(t, withPassword)
-	raw := r.dial(t).Conn.(*net.TCPConn)
-	raw.CloseRead() // looks like a half-close by the other end
-
-	began := time.Now()
-	r.Login(socket.New(raw, nil), &Credentials{User: "default", Password: "guess"})
-	if took := time.Since(began); took < failedLoginDelay {
-		t.Errorf("a wrong password took %v, want at least %v", took, failedLoginDelay)
-	}
 }
 
 func TestStrangersDoNotReachTheBackend(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
 )
@@ -22,6 +23,9 @@ func (c *conn) addToBatch(call *command.Call, size int) {
 		return
 	}
 
+	if call.MayWait {
+		c.session.LimitWait(call)
+	}
 	c.batch = append(c.batch, *call)
 	c.batchBytes += size
 	if !call.IsPoll {
@@ -30,11 +34,9 @@ func (c *conn) addToBatch(call *command.Call, size int) {
 
 	switch {
 	case call.Blocks():
-		// Mark the connection as blocked before the backend queues the request, so that CLIENT UNBLOCK works as soon
-		// as the request appears in the queue.
-		c.blocked.Store(&blockedCall{unblock: make(chan error, 1)})
+		c.session.SetBlocked(true)
 		c.execBatch()
-		c.blocked.Store(nil)
+		c.session.SetBlocked(false)
 	case call.Rows > 0 || len(c.batch) == semaphore.MaxBatch || c.batchBytes >= maxBatchBytes:
 		c.execBatch()
 	}
@@ -51,7 +53,7 @@ func (c *conn) execBatch() {
 
 	began := time.Now()
 	c.gatherer.end(c.batchRequests, began)
-	replies := c.callBackend(c.batch, c.doPipeline)
+	replies := c.session.Do(c.batch)
 	c.gatherer.callTime = time.Since(began)
 	c.encodePages(c.batch, replies)
 
@@ -82,7 +84,7 @@ func (c *conn) execBatch() {
 // request would push the retry out of the queue.
 func (c *conn) dropStaleRequests() {
 	mayWait := slices.ContainsFunc(c.batch, func(call command.Call) bool { return call.MayWait })
-	if !mayWait || !c.disconnected() {
+	if !mayWait || !c.stream.Gone() {
 		return
 	}
 	for i := range c.batch {
@@ -98,20 +100,14 @@ func (c *conn) answer(call *command.Call, reply semaphore.Reply) {
 	waiting, queued := reply.Value.(*semaphore.Waiting)
 	if !queued {
 		c.gatherer.answered++
-		c.server.metrics.countImmediate(call.Request, reply)
 		c.writeReply(call, reply)
 		return
 	}
 
-	w := c.startWait(call, waiting)
-
-	// The users may have been reloaded while the call was in the batch, where cancelForbiddenWaits does not look.
-	if err := command.AuthorizeWait(c.user, call); err != nil {
-		w.leave(w.backend.Cancel, err)
-	}
+	w := c.session.StartWait(call, waiting)
 
 	if !call.Async() {
-		c.blockOn(w)
+		c.blockOn(call, w)
 		return
 	}
 
@@ -121,35 +117,14 @@ func (c *conn) answer(call *command.Call, reply semaphore.Reply) {
 	c.out.Value(stream.Status("WAITING " + strconv.FormatInt(limit.Milliseconds(), 10)))
 }
 
-// callBackend passes the requests of calls to do, and returns a reply for each call that has a request.
-func (c *conn) callBackend(calls []command.Call, do func([]semaphore.Request) []semaphore.Reply) []semaphore.Reply {
-	c.requests = c.requests[:0]
-	for i := range calls {
-		if r := calls[i].Request; r != nil {
-			c.requests = append(c.requests, r)
-		}
-	}
-	if len(c.requests) == 0 {
-		return nil
-	}
-	defer clear(c.requests) // keep the array, but not the requests' strings
+// blockOn blocks the connection until the wait of a call has ended, and sends its reply.
+func (c *conn) blockOn(call *command.Call, w *session.Wait) {
+	c.flush() // earlier replies must not wait for this one
+	c.releaseBuffers()
 
-	replies := do(c.requests)
+	reply := c.session.Await(w, c.watch)
+	c.session.SetBlocked(false) // first, so that a client that has its reply is never listed as blocked
 
-	next := 0 // index in replies
-	for i := range calls {
-		call := &calls[i]
-		if call.Request == nil {
-			continue
-		}
-		reply := &replies[next]
-		next++
-
-		noPermit := reply.Value == nil && reply.Err == nil
-		if noPermit && call.WaitDenied != nil {
-			reply.Err = call.WaitDenied
-		}
-		c.observe(call.Request, *reply, 0)
-	}
-	return replies
+	c.writeReply(call, reply)
+	c.flush()
 }

@@ -21,7 +21,7 @@ const (
 // chargeBuffers reports the memory of the connection to Config.Buffers, which may disconnect other clients to make
 // room. Call it after that memory has changed, and before the connection blocks.
 func (c *conn) chargeBuffers() {
-	bytes := c.stream.Memory() + c.waits.resultBytes()
+	bytes := c.stream.Memory() + c.session.WaitMemory()
 	if c.batchBytes > stream.BufferSize { // a batch that came in one pooled buffer is free, like that buffer
 		bytes += c.batchBytes
 	}
@@ -68,7 +68,7 @@ func (c *conn) leaveListings() {
 	c.leaveGate = nil
 }
 
-// encodePages encodes the replies to the listings among calls into c.pages, and leaves the gate. replies is the result of callBackend.
+// encodePages encodes the replies to the listings among calls into c.pages, and leaves the gate. replies is the result of Session.Do.
 //
 // The pages cannot go into the write buffer yet, because the replies before them may have to wait for the client.
 func (c *conn) encodePages(calls []command.Call, replies []semaphore.Reply) {

@@ -135,7 +135,7 @@ func TestUnfetchedResultsPreventNewWaits(t *testing.T) {
 		wait := request("SEM.ACQUIRE", "k", "WAIT", "1", "ASYNC", text, "LABEL", text, "GROUP", text, "HOLDER", text, "OWNER", text)
 
 		for waits := 0; strings.HasPrefix(c.raw(wait).reply(), "+WAITING"); waits++ {
-			if waits > maxResultBytes/len(wait) {
+			if waits > budget.DefaultLimit/len(wait) {
 				t.Fatalf("the server has kept the results of %d waits", waits)
 			}
 			r.fake.endLastWait("k", semaphore.Reply{})

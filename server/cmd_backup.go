@@ -88,13 +88,13 @@ func handleBackup(c *conn, _ []string) (any, error) {
 	if _, err := backup.WriteTo(replyStream{c}); err != nil {
 		c.stream.Abort() // the reply cannot be completed
 		c.closing = true
-		c.server.warnings.Warn("a backup was not sent completely", "client", c.remoteAddr, "error", err)
+		c.server.warnings.Warn("a backup was not sent completely", "client", c.socket.Address(), "error", err)
 		return noReply{}, nil
 	}
 	c.out.Raw([]byte("\r\n"))
 
 	if o := c.server.cfg.Observer; o != nil {
-		o.BackedUp(c.identity(), backup.Summary())
+		o.BackedUp(c.session.Identity(), backup.Summary())
 	}
 	return noReply{}, nil
 }
@@ -117,7 +117,7 @@ func handleRestore(c *conn, args []string) (any, error) {
 	if backups == nil {
 		return nil, errNoBackups
 	}
-	if c.user.HasGroupRules() {
+	if c.session.User().HasGroupRules() {
 		return nil, errNeedsAllGroups
 	}
 
@@ -142,7 +142,7 @@ func handleRestore(c *conn, args []string) (any, error) {
 		return nil, err
 	}
 	if o := c.server.cfg.Observer; done && o != nil {
-		o.Restored(c.identity(), chunk.Summary, force)
+		o.Restored(c.session.Identity(), chunk.Summary, force)
 	}
 	return done, nil
 }

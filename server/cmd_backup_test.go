@@ -84,8 +84,7 @@ func TestSlowBackupIsLimitedInTime(t *testing.T) {
 	r.mu.Unlock()
 	r.dial(t).send("SEM.BACKUP")
 
-	calls := r.calls[r.commands.Find("sem.backup").Index()]
-	testutil.Until(t, "disconnected", func() bool { return metricValue(calls) == 1 && len(r.allConns()) == 0 })
+	testutil.Until(t, "disconnected", func() bool { return r.metric(t, "commands_total sem.backup") == 1 && len(r.allConns()) == 0 })
 	r.awaitNoBackup(t)
 }
 

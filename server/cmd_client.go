@@ -38,7 +38,7 @@ func clientCommand() *command.Spec {
 func handleClientID(c *conn, _ []string) (any, error) { return int64(c.id), nil }
 
 func handleClientGetName(c *conn, _ []string) (any, error) {
-	if name := c.info.Load().name; name != "" {
+	if name := c.session.Identity().Name; name != "" {
 		return name, nil
 	}
 	return nil, nil
@@ -48,7 +48,7 @@ func handleClientSetName(c *conn, args []string) (any, error) {
 	if err := checkClientName("Client names", args[0]); err != nil {
 		return nil, err
 	}
-	c.updateInfo(func(i *clientInfo) { i.name = args[0] })
+	c.session.SetName(args[0])
 	return stream.OK, nil
 }
 
@@ -85,11 +85,12 @@ func handleClientInfo(c *conn, _ []string) (any, error) { return stream.Verbatim
 // describe returns the connection's line in CLIENT LIST. Any goroutine may call it.
 func (c *conn) describe() string {
 	info := c.info.Load()
+	identity := c.session.Identity()
 	age := time.Since(c.created)
 	idle := max(0, time.Since(c.stream.LastRead()))
 
 	flags := "N" // as in Redis, N means no flags and b means blocked
-	if c.blocked.Load() != nil {
+	if c.session.Blocked() {
 		flags = "b"
 	}
 
@@ -99,10 +100,10 @@ func (c *conn) describe() string {
 	}
 
 	var line strings.Builder
-	fmt.Fprintf(&line, "id=%d addr=%s laddr=%s name=%s ", c.id, c.remoteAddr, c.localAddr, info.name)
+	fmt.Fprintf(&line, "id=%d addr=%s laddr=%s name=%s ", c.id, c.socket.Address(), c.socket.LocalAddress(), identity.Name)
 	fmt.Fprintf(&line, "age=%d idle=%d flags=%s ", age/time.Second, idle/time.Second, flags)
 	fmt.Fprintf(&line, "db=0 sub=%d psub=0 ssub=0 cmd=%s ", info.subscriptions, lastCommand)
-	fmt.Fprintf(&line, "user=%s redir=-1 ", info.login.user)
+	fmt.Fprintf(&line, "user=%s redir=-1 ", identity.User)
 	fmt.Fprintf(&line, "lib-name=%s lib-ver=%s resp=%d\n", info.libName, info.libVersion, info.protocol)
 	return line.String()
 }
@@ -131,11 +132,11 @@ func connFilter(name, value string) (func(*conn) bool, error) {
 	case "ID":
 		return func(c *conn) bool { return strconv.FormatUint(c.id, 10) == value }, nil
 	case "ADDR":
-		return func(c *conn) bool { return c.remoteAddr == value }, nil
+		return func(c *conn) bool { return c.socket.Address() == value }, nil
 	case "LADDR":
-		return func(c *conn) bool { return c.localAddr == value }, nil
+		return func(c *conn) bool { return c.socket.LocalAddress() == value }, nil
 	case "USER":
-		return func(c *conn) bool { return c.info.Load().login.user == value }, nil
+		return func(c *conn) bool { return c.session.Identity().User == value }, nil
 	case "TYPE":
 		return func(c *conn) bool { return strings.EqualFold(c.clientType(), value) }, nil
 	}
@@ -213,5 +214,5 @@ func handleClientUnblock(c *conn, args []string) (any, error) {
 	if other == nil {
 		return false, nil
 	}
-	return other.unblock(reason), nil
+	return other.session.Unblock(reason), nil
 }

@@ -48,7 +48,7 @@ func withShard(reply func(shard) (any, error)) handler {
 		if !c.server.cfg.ClusterCommands || c.server.cfg.Members == nil {
 			return nil, errClusterDisabled
 		}
-		return reply(newShard(c.server.cfg.Members.Topology(), c.localAddr))
+		return reply(newShard(c.server.cfg.Members.Topology(), c.socket.LocalAddress()))
 	}
 }
 

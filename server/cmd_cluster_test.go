@@ -109,13 +109,11 @@ func TestModeFollowsTheClusterCommands(t *testing.T) {
 // threeNodes starts three servers that share a backend. The first is the leader.
 func threeNodes(t *testing.T) ([]*testServer, *fakeCluster) {
 	t.Helper()
+	backend := newFake()
 	shared := &fakeCluster{term: 1}
 	var nodes []*testServer
 	for i := range 3 {
-		r := start(t, func(c *Config) { c.Members, c.ClusterCommands = nodeView{shared, i}, true })
-		if i > 0 {
-			r.backend = nodes[0].fake
-		}
+		r := startOn(t, backend, func(c *Config) { c.Members, c.ClusterCommands = nodeView{shared, i}, true })
 		nodes = append(nodes, r)
 		shared.nodes = append(shared.nodes, Member{ID: string('a' + rune(i)), ClientAddress: r.addr, Role: RoleFollower})
 	}
@@ -160,7 +158,7 @@ func TestClusterClientGoesToTheLeader(t *testing.T) {
 		}
 	}
 
-	if got := metricValue(nodes[0].calls[nodes[0].commands.Find("sem.acquire").Index()]); got != 6 {
+	if got := nodes[0].metric(t, "commands_total sem.acquire"); got != 6 {
 		t.Errorf("got %v of 6 requests at the leader", got)
 	}
 }
@@ -177,7 +175,7 @@ func TestClusterClientReadsFromReplicas(t *testing.T) {
 			t.Fatalf("info: got %v, %v, want the capacity 1", m, err)
 		}
 		for i, n := range nodes {
-			served[i] = metricValue(n.calls[n.commands.Find("sem.info").Index()]) > 0
+			served[i] = n.metric(t, "commands_total sem.info") > 0
 		}
 	}
 	if slices.Contains(served, false) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/server/internal/stream"
 )
 
@@ -35,23 +36,23 @@ func handleAuth(c *conn, args []string) (any, error) {
 	case len(args) > 2:
 		return nil, errSyntax
 	case len(args) == 2:
-		return stream.OK, c.authenticate(args[0], args[1])
-	case c.users.Default.AllowsAnonymous():
+		return stream.OK, c.authenticate(session.Credentials{User: args[0], Password: args[1]})
+	case c.session.DefaultUser().AllowsAnonymous():
 		return nil, errNoPassword
 	}
-	return stream.OK, c.authenticate(c.users.Default.Name, args[0])
+	return stream.OK, c.authenticate(session.Credentials{User: c.session.DefaultUser().Name, Password: args[0]})
 }
 
 // helloRequest holds the arguments of HELLO.
 type helloRequest struct {
 	protocol    int
 	name        string
-	credentials *Credentials // nil without AUTH
+	credentials *session.Credentials // nil without AUTH
 }
 
 // parseHello takes the values that the client has omitted from current.
-func parseHello(args []string, current *clientInfo) (helloRequest, error) {
-	hello := helloRequest{protocol: current.protocol, name: current.name}
+func parseHello(args []string, current helloRequest) (helloRequest, error) {
+	hello := current
 	if len(args) == 0 {
 		return hello, nil
 	}
@@ -76,7 +77,7 @@ func parseHello(args []string, current *clientInfo) (helloRequest, error) {
 
 		switch {
 		case option == "AUTH" && len(options) >= 3:
-			hello.credentials = &Credentials{User: options[1], Password: options[2]}
+			hello.credentials = &session.Credentials{User: options[1], Password: options[2]}
 			options = options[3:]
 		case option == "SETNAME" && len(options) >= 2:
 			hello.name = options[1]
@@ -90,24 +91,22 @@ func parseHello(args []string, current *clientInfo) (helloRequest, error) {
 
 // handleHello changes nothing if any part of the command fails.
 func handleHello(c *conn, args []string) (any, error) {
-	hello, err := parseHello(args, c.info.Load())
+	hello, err := parseHello(args, helloRequest{protocol: c.info.Load().protocol, name: c.session.Identity().Name})
 	if err != nil {
 		return nil, err
 	}
 
 	if hello.credentials != nil {
-		if err := c.authenticate(hello.credentials.User, hello.credentials.Password); err != nil {
+		if err := c.authenticate(*hello.credentials); err != nil {
 			return nil, err
 		}
 	}
-	if !c.loggedIn() {
+	if !c.session.LoggedIn() {
 		return nil, errHelloNoAuth
 	}
 
-	c.updateInfo(func(i *clientInfo) {
-		i.protocol = hello.protocol
-		i.name = hello.name
-	})
+	c.updateInfo(func(i *clientInfo) { i.protocol = hello.protocol })
+	c.session.SetName(hello.name)
 	return stream.Map{
 		"server", "semserver",
 		"version", redisVersion,
@@ -139,7 +138,7 @@ func handleQuit(c *conn, _ []string) (any, error) {
 }
 
 func handleReset(c *conn, _ []string) (any, error) {
-	c.discardWaits()
+	c.session.DiscardWaits()
 	c.reset()
 	return stream.Status("RESET"), nil
 }

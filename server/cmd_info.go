@@ -119,9 +119,9 @@ func (s *Server) redisMode() string {
 
 func (s *Server) clientsInfo() []Field {
 	return []Field{
-		field("connected_clients", metricValue(s.metrics.connections)),
+		field("connected_clients", s.metrics.open.Load()),
 		field("maxclients", s.cfg.MaxClients),
-		field("blocked_clients", metricValue(s.metrics.waiting)),
+		field("blocked_clients", s.sessions.Stats().Waiting),
 	}
 }
 
@@ -162,28 +162,24 @@ func (s *Server) clusterInfo() []Field {
 }
 
 func (s *Server) statsInfo() []Field {
-	var commands int64
-	for _, calls := range s.calls {
-		commands += metricValue(calls)
-	}
 	return []Field{
 		field("total_connections_received", s.lastConnID.Load()),
-		field("total_commands_processed", commands),
-		field("rejected_connections", metricValue(s.metrics.rejected)),
+		field("total_commands_processed", s.sessions.Stats().Commands),
+		field("rejected_connections", s.metrics.rejected.Load()),
 	}
 }
 
 func (s *Server) semaphoresInfo() []Field {
-	m := s.metrics
+	stats := s.sessions.Stats()
 	limits := s.cfg.Limits
 	return []Field{
-		field("grants_immediate", metricValue(m.grantsImmediate)),
-		field("grants_waited", metricValue(m.grantsWaited)),
-		field("grants_replayed", metricValue(m.grantsReplayed)),
-		field("grants_revoked", metricValue(m.revoked)),
-		field("releases", metricValue(m.releases)),
-		field("renewals", metricValue(m.renewals)),
-		field("waiter_disconnects", metricValue(m.hangups)),
+		field("grants_immediate", stats.GrantsImmediate),
+		field("grants_waited", stats.GrantsWaited),
+		field("grants_replayed", stats.GrantsReplayed),
+		field("grants_revoked", stats.GrantsRevoked),
+		field("releases", stats.Releases),
+		field("renewals", stats.Renewals),
+		field("waiter_disconnects", stats.WaiterDisconnects),
 		field("default_lease_ms", limits.DefaultLease.Milliseconds()),
 		field("default_idle_ms", limits.DefaultIdle.Milliseconds()),
 		field("max_lease_ms", s.cfg.MaxLease.Milliseconds()),

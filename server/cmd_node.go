@@ -31,7 +31,8 @@ func nodeCommand() *command.Spec {
 	}}
 }
 
-func (s *Server) listNodes() ([]wire.Node, error) {
+// ListNodes returns the reply to SEM.NODE LIST. It checks no permission, and may take seconds.
+func (s *Server) ListNodes() ([]wire.Node, error) {
 	if s.cfg.Members == nil {
 		return nil, errNoMembers
 	}
@@ -57,7 +58,7 @@ func (s *Server) Nodes() ([]wire.Node, bool) {
 }
 
 func handleNodeList(c *conn, _ []string) (any, error) {
-	nodes, err := c.server.listNodes()
+	nodes, err := c.server.ListNodes()
 	var reply stream.Array
 	for _, node := range nodes {
 		reply = append(reply, asMap(node))

@@ -71,16 +71,16 @@ func handleConfigGet(c *conn, args []string) (any, error) {
 	return reply, nil
 }
 
-func handleACLWhoAmI(c *conn, _ []string) (any, error) { return c.user.Name, nil }
+func handleACLWhoAmI(c *conn, _ []string) (any, error) { return c.session.User().Name, nil }
 
 func handleACLLoad(c *conn, _ []string) (any, error) {
-	if err := c.server.users.reload(); err != nil {
+	if err := c.server.users.Reload(); err != nil {
 		return nil, errorf("users not reloaded: %v", err)
 	}
 	c.server.usersReloaded(c)
 
 	// The caller may have lost its own login. It still gets the reply.
-	if !c.refreshUser() {
+	if !c.session.Refresh() {
 		c.closing = true
 	}
 	return stream.OK, nil

@@ -112,9 +112,9 @@ func handleExec(c *conn, _ []string) (any, error) {
 	rows := 0
 	for i, args := range tx.commands {
 		call := &calls[i]
-		errs[i] = c.prepare(call, args)
+		errs[i] = c.session.Prepare(call, args, c.mode())
 		if errs[i] != nil {
-			call.Request = nil // callBackend skips it
+			call.Request = nil // DoAtomic skips it
 			continue
 		}
 		rows += call.Rows
@@ -129,7 +129,7 @@ func handleExec(c *conn, _ []string) (any, error) {
 		return nil, err
 	}
 	c.chargeBuffers()
-	replies := c.callBackend(calls, c.server.backend.Do)
+	replies := c.session.DoAtomic(calls)
 	c.encodePages(calls, replies)
 
 	// Encode every reply even after a write has failed, so that flush revokes the grants.
@@ -140,7 +140,6 @@ func handleExec(c *conn, _ []string) (any, error) {
 		case errs[i] != nil:
 			c.writeError(errs[i])
 		case call.Request != nil:
-			c.server.metrics.countImmediate(call.Request, replies[0])
 			c.writeReply(call, replies[0])
 			replies = replies[1:]
 		default:

@@ -6,32 +6,20 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/semaphore"
 )
 
 // Config configures a Server. Start from [DefaultConfig]: the zero value is not valid.
 type Config struct {
-	// Limits are enforced and validated by the backend. The server only reports them in INFO.
-	Limits semaphore.Limits
-	command.Bounds
-	// Templates give their settings to the semaphores that SEM.ACQUIRE creates. The first matching rule applies.
-	// [Server.SetTemplates] replaces them.
-	Templates []command.TemplateRule
-
-	// Users controls authentication and permissions. If nil, every client may run every command.
-	Users *Users
-	// Protected rejects remote clients unless a password or a client certificate is required.
-	Protected bool
+	// Config has the settings that the HTTP port shares.
+	session.Config
 
 	// MaxClients limits the number of connections.
 	MaxClients int
 	// MaxClientsPerAddress limits the connections from one remote IP address. Zero means no limit.
 	MaxClientsPerAddress int
-	// Buffers limits the memory of unread replies and unfinished requests. If nil, the server has a budget of its own,
-	// with the default limit.
-	Buffers *budget.Budget
 	// IdleTimeout closes idle connections. A client that waits for a permit is not idle. Zero means no timeout.
 	IdleTimeout time.Duration
 	// HandshakeTimeout limits the TLS handshake, authentication, and the time to receive one command.
@@ -55,33 +43,26 @@ type Config struct {
 	Version string
 	// Report, if set, adds sections to INFO. It is called concurrently.
 	Report func() []Section
-	// CheckRequest, if set, returns an error for a request that the backend rejects whatever its state. A transaction
-	// then fails while it is queued, and changes nothing. It is called concurrently and must not block.
-	CheckRequest func(semaphore.Request) error
 	// UsedMemory, if set, returns the bytes that count toward Limits.MaxMemory, for INFO. It is called concurrently.
 	UsedMemory func() int64
 	// Ready, if set, returns an error while the backend cannot execute requests. SEM.PING reports it, so that
 	// clients can fail over. It is called concurrently and must not block.
 	Ready func() error
-	// Logger receives events that may need an operator's attention.
-	Logger *slog.Logger
-	// Metrics receives the server's counters. If nil, they only appear in INFO.
-	Metrics *Metrics
-	// Observer, if set, is told about every reply of the backend.
-	Observer Observer
 }
 
 // DefaultConfig returns the configuration of a server that is started without flags.
 func DefaultConfig() Config {
 	return Config{
-		Limits:           semaphore.DefaultLimits(),
-		Bounds:           command.Bounds{MaxWait: time.Hour, MaxLease: 24 * time.Hour},
-		Protected:        true,
+		Config: session.Config{
+			Bounds:    command.Bounds{MaxWait: time.Hour, MaxLease: 24 * time.Hour},
+			Limits:    semaphore.DefaultLimits(),
+			Protected: true,
+			Logger:    slog.Default(),
+		},
 		MaxClients:       20_000,
 		HandshakeTimeout: 30 * time.Second,
 		WriteTimeout:     30 * time.Second,
 		Version:          "dev",
-		Logger:           slog.Default(),
 	}
 }
 

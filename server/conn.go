@@ -2,15 +2,14 @@ package server
 
 import (
 	"context"
-	"net"
 	"runtime"
 	"sync/atomic"
 	"time"
 
-	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/limit"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
@@ -18,29 +17,23 @@ import (
 
 // conn is a client connection. One goroutine serves it.
 type conn struct {
-	// These fields never change.
-	server     *Server
-	id         uint64
-	socket     *socket.Conn
-	remoteAddr string
-	localAddr  string
-	isSession  bool // the connection belongs to a Session
-	created    time.Time
-	account    *budget.Account // in Config.Buffers
+	// These fields never change once the connection is registered.
+	server  *Server
+	id      uint64
+	created time.Time
+	socket  *socket.Conn
+	stream  *stream.Stream
+	out     *stream.Writer // that of stream
+	session *session.Session
+	slot    *limit.Slot     // in Server.slots
+	account *budget.Account // in Server.buffers
 
 	// These fields belong to the connection's goroutine.
-	stream     *stream.Stream
-	out        *stream.Writer // that of stream
-	closing    bool           // the connection closes after the next flush
-	slot       *limit.Slot    // in Server.slots
-	pinned     bool           // the client has logged in, so its slot cannot be evicted
-	users      *userSet       // the version of the users that refreshUser saw last
-	user       *acl.User      // the client's user. Invariant: it belongs to users.
-	parser     command.Parser
-	requests   []semaphore.Request // scratch space for callBackend
-	tx         *transaction        // nil outside MULTI
-	execMemory int                 // the memory of the transaction that EXEC is executing, or 0
-	channels   []string            // the channels that the client has subscribed to
+	closing    bool         // the connection closes after the next flush
+	pinned     bool         // the client has logged in, so its slot cannot be evicted
+	tx         *transaction // nil outside MULTI
+	execMemory int          // the memory of the transaction that EXEC is executing, or 0
+	channels   []string     // the channels that the client has subscribed to
 
 	// batch holds the pipelined requests that the backend has not seen yet.
 	//
@@ -55,49 +48,34 @@ type conn struct {
 	pages     [][]byte
 	leaveGate func() // set from enterListings until the listings are encoded
 
-	// unsent lists the grants in out.buf that flush may have to revoke, in the order of their offsets. It lists
-	// only revocable grants.
+	// unsent lists the revocable grants in the write buffer, in the order of their offsets.
 	//
 	// Invariant: each of these grants is eventually either written, at least in part, or revoked.
 	unsent []unsentGrant
 
-	// These fields are also used by other goroutines.
-	woken       chan struct{}
-	waits       waitSet
+	// CLIENT LIST reads these fields from other goroutines.
 	info        atomic.Pointer[clientInfo]
-	blocked     atomic.Pointer[blockedCall] // nil unless a blocking SEM.ACQUIRE is running
 	lastCommand atomic.Pointer[command.Spec]
 }
 
 // clientInfo is the state that CLIENT LIST shows. Other goroutines read it, so updateInfo replaces it with a changed
 // copy instead of modifying it.
 type clientInfo struct {
-	name          string
 	libName       string
 	libVersion    string
 	protocol      int // 2 or 3
 	subscriptions int
-	login         login
 }
 
 func (s *Server) newConn(sock *socket.Conn) *conn {
-	c := &conn{
-		server:     s,
-		socket:     sock,
-		remoteAddr: formatAddr(sock.RemoteAddr()),
-		localAddr:  formatAddr(sock.LocalAddr()),
-		created:    time.Now(),
-		stream:     stream.New(sock, &s.streams),
-		parser:     command.NewParser(&s.cfg.Bounds, &s.templates),
-		users:      s.users.current.Load(),
-		woken:      make(chan struct{}, 1),
-	}
-	c.account = s.buffers.NewAccount(c.remoteAddr, c.socket.Abort)
-	c.waits.onEnd = c.wake
-	c.waits.onOverdue = c.closeOverdue
+	peer := session.Peer{Address: sock.Address(), Trusted: sock.Trusted()}
 
+	c := &conn{server: s, created: time.Now(), socket: sock}
+	c.stream = stream.New(sock, &s.streams)
 	c.out = c.stream.Out()
-	c.reset()
+	c.session = s.sessions.Open(c.stream, peer)
+	c.account = s.buffers.NewAccount(peer.Address, sock.Abort)
+	c.info.Store(&clientInfo{protocol: 2})
 	return c
 }
 
@@ -106,7 +84,7 @@ func (s *Server) newConn(sock *socket.Conn) *conn {
 func (c *conn) serve() {
 	defer c.server.unregister(c)
 	defer c.account.Set(0)
-	defer c.discardWaits() // runs after close, because it waits for the backend and the client should not
+	defer c.session.DiscardWaits() // runs after close, because it waits for the backend and the client should not
 	defer c.close()
 
 	if c.socket.UsesTLS() && !c.handshake() {
@@ -128,7 +106,7 @@ func (c *conn) serve() {
 // execBuffered executes every complete command in the read buffer, including those that gather adds to it.
 func (c *conn) execBuffered() {
 	for !c.closing && c.stream.CanWrite() {
-		args, err := c.stream.Next(c.loggedIn())
+		args, err := c.stream.Next(c.session.LoggedIn())
 		if err != nil {
 			// The input cannot be parsed any further. The commands before the error still get their replies.
 			c.execBatch()
@@ -168,7 +146,7 @@ func (c *conn) read(deadline time.Time) (gotInput bool, err error) {
 	c.beforeRead()
 	gotInput, err = c.stream.Read(deadline)
 	if !c.keepsLogin() {
-		return false, errNoAuth
+		return false, session.ErrNoAuth
 	}
 	return gotInput, err
 }
@@ -193,30 +171,11 @@ func (c *conn) beforeRead() {
 
 // keepsLogin applies reloaded users, which wake the stream. If they reject the client, it closes the connection.
 func (c *conn) keepsLogin() bool {
-	if c.refreshUser() {
+	if c.session.Refresh() {
 		return true
 	}
 	c.stream.Abort()
 	return false
-}
-
-func (c *conn) loggedIn() bool { return c.info.Load().login.authenticated }
-
-// wake makes the connection's goroutine look at its waits. Any goroutine may call it.
-func (c *conn) wake() {
-	select {
-	case c.woken <- struct{}{}:
-	default:
-	}
-	c.stream.Wake()
-}
-
-// disconnected reports whether the client has closed or half-closed the connection. It does not block.
-func (c *conn) disconnected() bool {
-	if c.isSession {
-		return c.socket.PeerClosed()
-	}
-	return c.stream.Gone()
 }
 
 // whileConnected runs a slow operation, and cancels its context if the client disconnects. It returns when the
@@ -228,7 +187,7 @@ func (c *conn) whileConnected(operation func(context.Context)) {
 		defer close(done)
 		operation(ctx)
 		cancel()
-		c.wake()
+		c.stream.Wake()
 	}()
 
 	for ctx.Err() == nil && !c.server.shuttingDown() {
@@ -243,7 +202,6 @@ func (c *conn) whileConnected(operation func(context.Context)) {
 // releaseBuffers frees the memory that an idle or blocked connection does not need.
 func (c *conn) releaseBuffers() {
 	c.batch = nil
-	c.requests = nil
 }
 
 // close closes the connection, and tries not to lose the last reply.
@@ -260,7 +218,8 @@ func (c *conn) reset() {
 	c.tx = nil
 	c.channels = nil
 	c.info.Store(&clientInfo{protocol: 2})
-	c.logOut(c.users)
+	c.out.SetRESP3(false)
+	c.session.Reset()
 }
 
 // updateInfo changes the client's info, and the state that is derived from it.
@@ -270,16 +229,9 @@ func (c *conn) updateInfo(change func(*clientInfo)) {
 	c.info.Store(&info)
 
 	c.out.SetRESP3(info.protocol == 3)
-	c.parser.SetClient(c.identity())
-}
-
-// formatAddr returns host:port, or "unix" for the unnamed end of a Unix socket.
-func formatAddr(a net.Addr) string {
-	if a == nil || a.String() == "" || a.String() == "@" {
-		return "unix"
-	}
-	return a.String()
 }
 
 // client returns who the connection is to a gate.
-func (c *conn) client() limit.Client { return limit.Client{User: c.user.Name, Address: c.socket.IP()} }
+func (c *conn) client() limit.Client {
+	return limit.Client{User: c.session.User().Name, Address: c.socket.IP()}
+}

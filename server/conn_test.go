@@ -54,7 +54,8 @@ func FuzzConn(f *testing.F) {
 	}
 	f.Add("MULTI\r\nSEM.CREATE k 1\r\nHELLO\r\nEXEC\r\nSEM.ACQUIRE k\r\nSEM.ACQUIRE k WAIT 9999\r\nPING\r\n")
 	f.Fuzz(func(t *testing.T, data string) {
-		s := New(newFake(), testConfig())
+		fake := newFake()
+		s := New(fake, testConfig())
 		clientEnd, serverEnd := net.Pipe()
 		served := make(chan struct{})
 		go func() { s.ServeConn(serverEnd); close(served) }()
@@ -80,8 +81,8 @@ func FuzzConn(f *testing.F) {
 		case <-time.After(testTimeout):
 			t.Fatalf("still served after %q", data)
 		}
-		for key := range s.backend.(*fakeBackend).sems {
-			if _, waiting := s.backend.(*fakeBackend).held(key); waiting != 0 {
+		for key := range fake.sems {
+			if _, waiting := fake.held(key); waiting != 0 {
 				t.Errorf("%d wait for %q", waiting, key)
 			}
 		}

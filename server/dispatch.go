@@ -1,25 +1,29 @@
 package server
 
-import "github.com/semserver/semserver/internal/command"
+import (
+	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/session"
+)
 
 // dispatch executes a command, or adds it to the current batch or transaction.
 func (c *conn) dispatch(args [][]byte) {
-	if !c.refreshUser() {
+	if !c.session.Refresh() {
 		c.closing = true
 		return
 	}
 
 	var call command.Call
-	err := c.prepare(&call, args)
+	err := c.session.Prepare(&call, args, c.mode())
 	if call.Spec != nil {
-		c.server.calls[call.Spec.Index()].Inc()
+		c.server.sessions.CountCommand(call.Spec)
 		if c.lastCommand.Load() != call.Spec { // skip the atomic store, which costs much more than the load
 			c.lastCommand.Store(call.Spec)
 		}
 	}
 
-	if err == nil {
-		err = c.applyShares(&call)
+	// A client of the default user need not send AUTH, so its first other command counts as its login.
+	if err == nil && !c.pinned && !call.Spec.Has(command.NoAuth) {
+		err = c.pin(c.session.User().Name)
 	}
 
 	switch {
@@ -38,46 +42,9 @@ func (c *conn) dispatch(args [][]byte) {
 	}
 }
 
-// prepare looks up, authorizes and parses a command, and stores the result in call. The call keeps no reference to
-// args. If the command exists, call.Spec is set even when prepare returns an error.
-func (c *conn) prepare(call *command.Call, args [][]byte) error {
-	cmd, args, err := c.server.commands.Lookup(args)
-	call.Spec = cmd
-
-	// Report NOAUTH before any error of the lookup, so that an unauthenticated client cannot find out which commands
-	// exist.
-	allowedBeforeAuth := cmd != nil && cmd.Has(command.NoAuth)
-	if !c.loggedIn() && !allowedBeforeAuth {
-		return errNoAuth
-	}
-	if err != nil {
-		return err
-	}
-
-	if c.tx != nil && cmd.Has(command.NoMulti) {
-		return errorf("Command '%s' not allowed inside a transaction", cmd.FullName())
-	}
-	if err := command.Authorize(c.user, cmd, args); err != nil {
-		return err
-	}
-	if c.inSubscriberMode() && !cmd.Has(command.SubscriberMode) {
-		return errSubscriberMode(cmd.FullName())
-	}
-
-	// The remaining checks depend on the arguments.
-	if err := c.parser.Parse(call, args); err != nil {
-		return err
-	}
-	if c.tx != nil && call.Async() {
-		return errorf("ASYNC is not allowed inside a transaction")
-	}
-	if err := command.AuthorizeCall(c.user, call); err != nil {
-		return err
-	}
-	if c.tx != nil && call.Request != nil && c.server.cfg.CheckRequest != nil {
-		return c.server.cfg.CheckRequest(call.Request)
-	}
-	return nil
+// mode returns the state that decides which commands are allowed.
+func (c *conn) mode() session.Mode {
+	return session.Mode{Transaction: c.tx != nil, Subscriber: c.inSubscriberMode()}
 }
 
 // runHandler executes a command that does not use the backend.

@@ -5,29 +5,18 @@ import (
 	"os"
 	"slices"
 
-	"github.com/semserver/semserver/internal/command"
-	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/server/internal/stream"
 )
 
 // maxOutputBytes is the buffered output that triggers a flush during a pipeline.
 const maxOutputBytes = 256 << 10
 
-// unsentGrant is a grant whose reply is still in the write buffer. It can be revoked until its first byte is
-// written.
+// unsentGrant is a grant whose reply is still in the write buffer.
 type unsentGrant struct {
-	key          string
-	grant        *semaphore.Grant
-	keepPosition bool // the client chose the holder ID, so it can retry and get its queue position back
-
-	// The encoded reply is conn.out.buf[start:end]. A Session encodes nothing, and leaves these fields zero.
-	start, end int
+	session.Grant
+	start, end int // offsets of the reply
 	resp3      bool
-}
-
-func newUnsentGrant(call *command.Call, grant *semaphore.Grant) unsentGrant {
-	request := call.Request.(semaphore.Acquire)
-	return unsentGrant{key: request.Key, grant: grant, keepPosition: !request.GeneratedHolder}
 }
 
 // flush writes the buffered replies, and revokes the grants that cannot reach the client. If the write fails,
@@ -43,28 +32,28 @@ func (c *conn) flush() {
 	//
 	// Here and after a failed write, hang up the open waits before revoking. Otherwise the backend could grant the
 	// freed permits to another wait of this same client.
-	if len(c.unsent) > 0 && c.disconnected() {
-		c.hangUpWaits()
+	if len(c.unsent) > 0 && c.stream.Gone() {
+		c.session.HangUp()
 		c.takeBackUnsent() // a client that has only closed its sending side still reads replies
 	}
 
 	c.chargeBuffers()
 	written, err := c.stream.Flush()
 	if err != nil {
-		c.hangUpWaits()
+		c.session.HangUp()
 	}
 	c.revokeUnsent(written)
 	c.chargeBuffers()
 
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.server.warnings.Warn("client is not reading its replies; connection closed", "client", c.remoteAddr, "id", c.id)
+		c.server.warnings.Warn("client is not reading its replies; connection closed", "client", c.socket.Address(), "id", c.id)
 	}
 }
 
 // flushIfFull flushes a full buffer, which limits the memory used by a long pipeline.
 func (c *conn) flushIfFull() {
 	limit := maxOutputBytes
-	if !c.loggedIn() {
+	if !c.session.LoggedIn() {
 		limit = stream.BufferSize / 2 // keep an unauthenticated client within one pooled buffer
 	}
 	if c.out.Len() >= limit {
@@ -74,7 +63,11 @@ func (c *conn) flushIfFull() {
 
 // takeBackUnsent revokes the buffered grants, and replaces each by null, or by UNCERTAIN if it may still be held.
 func (c *conn) takeBackUnsent() {
-	errs := c.revokeAndConfirm(c.unsent...)
+	grants := make([]session.Grant, len(c.unsent))
+	for i, u := range c.unsent {
+		grants[i] = u.Grant
+	}
+	errs := c.session.TakeBack(grants...)
 
 	defer c.out.SetRESP3(c.out.RESP3())
 
@@ -93,57 +86,14 @@ func (c *conn) takeBackUnsent() {
 	c.unsent = nil
 }
 
-// revokeAndConfirm revokes grants whose client is about to be told that it got none. For each grant, it returns nil
-// if that is true, and UNCERTAIN otherwise.
-//
-// Backend.Revoke alone is not enough. It only queues the request, which is lost if this server cannot reach the leader
-// or Redis, and then stops.
-func (c *conn) revokeAndConfirm(grants ...unsentGrant) []error {
-	checks := make([]semaphore.Request, len(grants))
-	errs := make([]error, len(grants))
-	for i, u := range grants {
-		c.revoke(u.key, u.grant, u.keepPosition)
-		checks[i] = semaphore.Check{Key: u.key, Holder: u.grant.Holder, Token: u.grant.Token}
-		errs[i] = semaphore.Uncertain(u.grant.Holder)
-	}
-
-	i := 0
-	for batch := range slices.Chunk(checks, semaphore.MaxBatch) {
-		for _, reply := range c.server.backend.Do(batch) {
-			if reply.Err != nil {
-				return errs // each further batch would wait for the same timeout
-			}
-			if reply.Value == semaphore.Number(0) {
-				errs[i] = nil
-			}
-			i++
-		}
-	}
-	return errs
-}
-
 // revokeUnsent revokes each grant of which no byte was sent, and empties c.unsent. written is the number of bytes of
 // the write buffer that were sent.
 func (c *conn) revokeUnsent(written int) {
 	for _, u := range c.unsent {
 		if u.start >= written {
-			c.revoke(u.key, u.grant, u.keepPosition)
+			c.session.Revoke(u.Grant)
 		}
 	}
 	clear(c.unsent)
 	c.unsent = c.unsent[:0]
-}
-
-// revoke frees the permits of a grant that has not reached the client. For keepPosition, see
-// [semaphore.Backend.Revoke].
-func (c *conn) revoke(key string, g *semaphore.Grant, keepPosition bool) {
-	if !g.Revocable() {
-		return
-	}
-
-	c.server.metrics.revoked.Inc()
-	if o := c.server.cfg.Observer; o != nil {
-		o.Revoked(c.identity(), key, g)
-	}
-	c.server.backend.Revoke(key, g, keepPosition)
 }

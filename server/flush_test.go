@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -87,23 +85,7 @@ func TestHalfClosedClientGetsItsReissue(t *testing.T) {
 	close(block)
 
 	c.want(grantOf("a", 1)).readToEOF()
-	if got := metricValue(r.metrics.revoked); got != 0 {
-		t.Errorf("%d grants were revoked, want none", got)
-	}
-}
-
-func TestSessionDoesNotRevokeAReissue(t *testing.T) {
-	r, _ := startHeld(t)
-	session, err := r.Login(socket.New(&replayConn{}, nil), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	disconnected, cancel := context.WithCancel(t.Context())
-	cancel()
-
-	session.Do(disconnected, strings.Fields("SEM.ACQUIRE k HOLDER a FRESH"))
-	session.RevokeGrants()
-	if got := metricValue(r.metrics.revoked); got != 0 {
+	if got := r.sessions.Stats().GrantsRevoked; got != 0 {
 		t.Errorf("%d grants were revoked, want none", got)
 	}
 }
@@ -146,7 +128,7 @@ func TestClientThatNeverReadsIsDisconnected(t *testing.T) {
 func TestLogOfStalledClientsIsRateLimited(t *testing.T) {
 	var log testutil.LogBuffer
 	inBubble(t, func(t *testing.T, r *testServer) {
-		r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
+		r.fake.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
 		for range 10 {
 			r.pipe(t).send("PING")
 			r.pipe(t).do("SEM.ACQUIRE k WAIT 1 ASYNC tag")

@@ -18,6 +18,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
@@ -39,6 +41,7 @@ type testServer struct {
 func testConfig(change ...func(*Config)) Config {
 	cfg := DefaultConfig()
 	cfg.Logger = slog.New(slog.DiscardHandler)
+	cfg.Registerer = prometheus.NewRegistry()
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -48,11 +51,16 @@ func testConfig(change ...func(*Config)) Config {
 // start starts a server that stops when the test ends.
 func start(t testing.TB, change ...func(*Config)) *testServer {
 	t.Helper()
+	return startOn(t, newFake(), change...)
+}
+
+// startOn is like start, but several servers can share the backend.
+func startOn(t testing.TB, f *fakeBackend, change ...func(*Config)) *testServer {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFake()
 	r := &testServer{Server: New(f, testConfig(change...)), fake: f, addr: l.Addr().String()}
 	served := make(chan error, 1)
 	go func() { served <- r.Serve(l) }()

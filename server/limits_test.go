@@ -133,7 +133,7 @@ func TestWaitingConnectionsNeedLittleMemory(t *testing.T) {
 		defer clients[i].Close()
 		io.WriteString(clients[i], request(fmt.Sprintf("SEM.ACQUIRE k HOLDER h%d WAIT 60000", i)))
 	}
-	testutil.Until(t, "all wait", func() bool { return metricValue(s.metrics.waiting) == conns })
+	testutil.Until(t, "all wait", func() bool { return s.sessions.Stats().Waiting == conns })
 	each := (memoryInUse() - before) / conns
 	t.Logf("%d bytes per waiting connection, including its client", each)
 	if each > limit {

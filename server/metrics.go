@@ -1,146 +1,36 @@
 package server
 
 import (
-	"errors"
-	"time"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
-	dto "github.com/prometheus/client_model/go"
-
-	"github.com/semserver/semserver/semaphore"
 )
 
-// Metrics holds the Prometheus metrics of a Server. It must not be shared between servers. The help texts in
-// NewMetrics describe the fields.
-type Metrics struct {
-	commands *prometheus.CounterVec // by command
-	errors   *prometheus.CounterVec // by code
-
-	connections      prometheus.Gauge
-	rejected         prometheus.Counter
-	failedHandshakes prometheus.Counter
-
-	waiting     prometheus.Gauge
-	waitGranted prometheus.Observer
-	waitFailed  prometheus.Observer
-	hangups     prometheus.Counter
-
-	grantsImmediate prometheus.Counter
-	grantsWaited    prometheus.Counter
-	grantsReplayed  prometheus.Counter
-	releases        prometheus.Counter
-	renewals        prometheus.Counter
-	revoked         prometheus.Counter
+// connMetrics counts the connections. Package session counts what they do.
+type connMetrics struct {
+	open             atomic.Int64
+	rejected         atomic.Int64
+	failedHandshakes atomic.Int64
 }
 
-// NewMetrics creates the metrics and registers them with reg, which may be nil.
-func NewMetrics(reg prometheus.Registerer) *Metrics {
+// register exports the counts to reg, which may be nil. They are plain numbers, because INFO reads them too.
+func (m *connMetrics) register(reg prometheus.Registerer) {
+	read := func(n *atomic.Int64) func() float64 {
+		return func() float64 { return float64(n.Load()) }
+	}
+
 	factory := promauto.With(reg)
-	counter := func(name, help string) prometheus.Counter {
-		return factory.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	}
-	counterVec := func(name, label, help string) *prometheus.CounterVec {
-		return factory.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
-	}
-	gauge := func(name, help string) prometheus.Gauge {
-		return factory.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
-	}
-
-	grants := counterVec("semserver_grants_total", "kind", "Grants by kind, including revoked ones.")
-	waits := factory.NewHistogramVec(prometheus.HistogramOpts{
-		Name:    "semserver_acquire_wait_seconds",
-		Help:    "Time spent in the wait queue, by outcome. Excludes immediate grants.",
-		Buckets: prometheus.ExponentialBuckets(0.001, 4, 12),
-	}, []string{"outcome"})
-
-	return &Metrics{
-		commands: counterVec("semserver_commands_total", "command", "Commands received, by name."),
-		errors:   counterVec("semserver_errors_total", "code", "Error replies by code. NOPERMIT counts acquires that got no permit."),
-
-		connections:      gauge("semserver_connections", "Open client connections."),
-		rejected:         counter("semserver_connections_rejected_total", "Connections rejected by a limit or by protected mode."),
-		failedHandshakes: counter("semserver_tls_handshakes_failed_total", "Failed TLS handshakes with clients. The debug log has the reasons."),
-
-		waiting:     gauge("semserver_waiting_requests", "Requests of this server's clients that are waiting for a permit."),
-		waitGranted: waits.WithLabelValues("granted"),
-		waitFailed:  waits.WithLabelValues("not_granted"),
-		hangups:     counter("semserver_waiter_disconnects_total", "Waits that ended because the client disconnected."),
-
-		grantsImmediate: grants.WithLabelValues("immediate"),
-		grantsWaited:    grants.WithLabelValues("waited"),
-		grantsReplayed:  grants.WithLabelValues("replayed"),
-		releases:        counter("semserver_releases_total", "Successful releases."),
-		renewals:        counter("semserver_renewals_total", "Successful renewals."),
-		revoked:         counter("semserver_grants_revoked_total", "Grants revoked because they could not be delivered."),
-	}
-}
-
-// countImmediate counts the reply to a request that did not wait. Errors are counted in countError.
-func (m *Metrics) countImmediate(request semaphore.Request, reply semaphore.Reply) {
-	n, _ := reply.Value.(semaphore.Number)
-	wasHeld := n != 0
-
-	switch request.(type) {
-	case semaphore.Acquire:
-		m.countAcquire(reply, m.grantsImmediate)
-	case semaphore.Release:
-		if wasHeld {
-			m.releases.Inc()
-		}
-	case semaphore.Renew:
-		if wasHeld {
-			m.renewals.Inc()
-		}
-	}
-}
-
-// countWaited counts the reply to a queued Acquire.
-func (m *Metrics) countWaited(reply semaphore.Reply, waited time.Duration) {
-	m.countAcquire(reply, m.grantsWaited)
-	if _, granted := reply.Value.(*semaphore.Grant); granted {
-		m.waitGranted.Observe(waited.Seconds())
-	} else {
-		m.waitFailed.Observe(waited.Seconds())
-	}
-}
-
-// countAcquire counts the reply to an Acquire. A grant that is not a replay goes to newGrants.
-func (m *Metrics) countAcquire(reply semaphore.Reply, newGrants prometheus.Counter) {
-	if reply.Err != nil {
-		return
-	}
-	grant, granted := reply.Value.(*semaphore.Grant)
-	switch {
-	case !granted:
-		// On the Redis port, this reply is a null rather than an error. Count it under the error code that the HTTP
-		// API uses for it.
-		m.errors.WithLabelValues("NOPERMIT").Inc()
-	case grant.Replayed:
-		m.grantsReplayed.Inc()
-	default:
-		newGrants.Inc()
-	}
-}
-
-// countError counts an error reply, and returns it as the client sees it. An error without a code gets ERR.
-func (m *Metrics) countError(err error) error {
-	coded, ok := errors.AsType[*semaphore.Error](err)
-	if !ok {
-		coded = &semaphore.Error{Code: semaphore.CodeInvalid, Message: err.Error()}
-	}
-	m.errors.WithLabelValues(string(coded.Code)).Inc()
-	return coded
-}
-
-// metricValue reads a counter or a gauge.
-func metricValue(m prometheus.Metric) int64 {
-	var sample dto.Metric
-	if err := m.Write(&sample); err != nil {
-		return 0
-	}
-	if sample.Counter != nil {
-		return int64(sample.Counter.GetValue())
-	}
-	return int64(sample.Gauge.GetValue())
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "semserver_connections",
+		Help: "Open client connections.",
+	}, read(&m.open))
+	factory.NewCounterFunc(prometheus.CounterOpts{
+		Name: "semserver_connections_rejected_total",
+		Help: "Connections rejected by a limit or by protected mode.",
+	}, read(&m.rejected))
+	factory.NewCounterFunc(prometheus.CounterOpts{
+		Name: "semserver_tls_handshakes_failed_total",
+		Help: "Failed TLS handshakes with clients. The debug log has the reasons.",
+	}, read(&m.failedHandshakes))
 }

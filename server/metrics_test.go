@@ -31,6 +31,11 @@ func gatherMetrics(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 }
 
 // waitForMetrics waits until the metrics have all the wanted values at once.
+// metric returns the value of one series, by its name in gatherMetrics.
+func (r *testServer) metric(t *testing.T, name string) float64 {
+	return gatherMetrics(t, r.cfg.Registerer.(*prometheus.Registry))[name]
+}
+
 func waitForMetrics(t *testing.T, reg *prometheus.Registry, want map[string]float64) {
 	t.Helper()
 	testutil.Await(t, func() error {
@@ -47,7 +52,7 @@ func waitForMetrics(t *testing.T, reg *prometheus.Registry, want map[string]floa
 
 func TestMetrics(t *testing.T) {
 	reg := prometheus.NewRegistry()
-	r := start(t, func(c *Config) { c.Metrics = NewMetrics(reg) })
+	r := start(t, func(c *Config) { c.Registerer = reg })
 	a := r.dial(t)
 	for _, cmd := range []string{
 		"SEM.CREATE k 1", "SEM.ACQUIRE k HOLDER a", "SEM.ACQUIRE k HOLDER a", "SEM.ACQUIRE k HOLDER x", "SEM.ACQUIRE k HOLDER y WAIT 1",

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -30,23 +31,17 @@ func (c *conn) poll(call *command.Call) {
 
 // awaitResult blocks until a result is ready, more input arrives, the timeout passes, or the connection ends.
 func (c *conn) awaitResult(timeout time.Duration) {
-	if timeout == 0 || !c.expectsResult() {
+	if timeout == 0 || !c.session.ExpectsResult() {
 		return
 	}
 	c.flush()
 
 	deadline := time.Now().Add(timeout)
-	for c.expectsResult() && !c.stream.HasInput() {
+	for c.session.ExpectsResult() && !c.stream.HasInput() {
 		if _, err := c.read(deadline); err != nil {
 			return
 		}
 	}
-}
-
-// expectsResult reports whether the connection has open waits, and no result yet.
-func (c *conn) expectsResult() bool {
-	open, results := c.waits.count()
-	return open > 0 && results == 0
 }
 
 // writeResults encodes the reply to SEM.POLL, and returns the number of results in it.
@@ -56,32 +51,32 @@ func (c *conn) writeResults() int {
 		return 0
 	}
 
-	results, left := c.waits.fetch(maxPollResults)
+	results, left := c.session.Results(maxPollResults)
 	c.out.ArrayHeader(2)
 	c.out.Integer(int64(left))
 	c.out.ArrayHeader(len(results))
-	for _, w := range results {
+	for _, result := range results {
 		c.out.ArrayHeader(2)
-		c.out.Bulk(w.call.Tag)
-		c.writeResult(w)
+		c.out.Bulk(result.Call.Tag)
+		c.writeResult(result)
 	}
 	return len(results)
 }
 
 // writeResult encodes the outcome of one ASYNC wait, as part of the reply to SEM.POLL.
-func (c *conn) writeResult(w *wait) {
-	reply := c.finishWait(w)
+func (c *conn) writeResult(result session.Result) {
+	reply := result.Reply
 	if reply.Err != nil {
 		// Send the error as a string. Some clients fail the whole reply if one element is an error, and would lose
 		// the grants in the other elements.
-		c.out.Bulk(c.server.metrics.countError(backendError(reply.Err)).Error())
+		c.out.Bulk(c.server.sessions.CountError(reply.Err).Error())
 		return
 	}
 	if grant, ok := reply.Value.(*semaphore.Grant); ok {
-		c.writeGrant(&w.call, grant, leaseAfter(grant.Lease, time.Since(w.ended)))
+		c.writeGrant(result.Call, grant, leaseAfter(grant.Lease, time.Since(result.Ended)))
 		return
 	}
-	c.writeReply(&w.call, reply)
+	c.writeReply(result.Call, reply)
 }
 
 // leaseAfter returns what remains of a lease after some time.
@@ -90,11 +85,4 @@ func leaseAfter(lease, elapsed time.Duration) time.Duration {
 		return lease
 	}
 	return max(0, lease-elapsed)
-}
-
-// closeOverdue closes a connection that does not fetch its results. Any goroutine may call it.
-func (c *conn) closeOverdue() {
-	c.server.warnings.Warn("client is not fetching the results of its waits with SEM.POLL; connection closed",
-		"client", c.remoteAddr, "id", c.id, "timeout", fetchTimeout)
-	c.socket.Abort()
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/semaphore"
@@ -197,7 +198,7 @@ func TestDiscardedWaitsHangUpBeforeGrantsAreRevoked(t *testing.T) {
 				if absent, revoked := r.fake.history(); absent != "d c b" || revoked != "b" {
 					t.Errorf("kept the positions of %q and revoked %q, want d c b, and b", absent, revoked)
 				}
-				if got := metricValue(r.metrics.waiting); got != 0 {
+				if got := r.sessions.Stats().Waiting; got != 0 {
 					t.Errorf("the metrics count %d waits, want 0", got)
 				}
 			})
@@ -223,7 +224,7 @@ func TestWaitsHangUpBeforeAGrantInTheBufferIsRevoked(t *testing.T) {
 		if holders, waiters := r.fake.held("k"); holders != 0 || waiters != 0 {
 			t.Errorf("%d hold and %d wait, want that the revoked permit does not go to c", holders, waiters)
 		}
-		c.discardWaits()
+		c.session.DiscardWaits()
 	})
 }
 
@@ -243,7 +244,7 @@ func TestReplayedGrantIsNotRevoked(t *testing.T) {
 
 func TestAsyncRequestOfDisconnectedClientIsNotQueued(t *testing.T) {
 	r := start(t)
-	r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
+	r.fake.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
 	c := r.dial(t).raw(request("SEM.ACQUIRE k WAIT 60000") + asyncAcquire("stale") + request("SEM.RELEASE k h"))
 	r.waitFor(t, "k", 0, 1)
 	c.CloseWrite(t)
@@ -257,10 +258,10 @@ func TestClientThatDoesNotFetchIsClosed(t *testing.T) {
 
 		// A fetched result does not count toward the next one's time.
 		a.send("SEM.RELEASE k a").want(":1\r\n")
-		time.Sleep(fetchTimeout - time.Millisecond)
+		time.Sleep(session.FetchTimeout - time.Millisecond)
 		c.do("SEM.POLL 0")
 		a.send("SEM.RELEASE k b").want(":1\r\n")
-		time.Sleep(fetchTimeout - time.Millisecond)
+		time.Sleep(session.FetchTimeout - time.Millisecond)
 		c.send("PING").want("+PONG\r\n")
 
 		c.readToEOF()

@@ -23,8 +23,8 @@ func (s *Server) register(c *conn) error {
 	c.id = s.lastConnID.Add(1)
 
 	// For a TLS connection, handshake makes this check.
-	if !c.socket.UsesTLS() && c.violatesProtectedMode(c.users) {
-		return errProtected
+	if err := c.session.CheckPeer(); err != nil && !c.socket.UsesTLS() {
+		return err
 	}
 
 	s.mu.Lock()
@@ -45,7 +45,7 @@ func (s *Server) register(c *conn) error {
 
 	s.wg.Add(1)
 	s.conns[c.id] = c
-	s.metrics.connections.Inc()
+	s.metrics.open.Add(1)
 	return nil
 }
 
@@ -55,7 +55,7 @@ func (s *Server) unregister(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c.id)
-	s.metrics.connections.Dec()
+	s.metrics.open.Add(-1)
 	s.wg.Done()
 }
 
@@ -63,12 +63,12 @@ func (s *Server) unregister(c *conn) {
 // error, and the connection closes after sending it.
 func (c *conn) pin(user string) error {
 	var share limit.Share
-	if c.users.shared {
+	if c.session.HasRivals() {
 		share.User = userConnsFactor
 	}
 
 	if !c.slot.Pin(user, share) {
-		c.server.metrics.rejected.Inc()
+		c.server.metrics.rejected.Add(1)
 		c.closing = true
 		return errMaxUserClients
 	}

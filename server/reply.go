@@ -1,14 +1,11 @@
 package server
 
 import (
-	"errors"
-	"fmt"
 	"strconv"
 	"time"
 
-	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/command"
-	"github.com/semserver/semserver/internal/glob"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
@@ -25,7 +22,7 @@ func (c *conn) writeReply(call *command.Call, reply semaphore.Reply) {
 
 func (c *conn) encodeReply(call *command.Call, reply semaphore.Reply) {
 	if reply.Err != nil {
-		c.writeError(backendError(reply.Err))
+		c.writeError(reply.Err)
 		return
 	}
 	switch v := reply.Value.(type) {
@@ -48,11 +45,10 @@ func (c *conn) encodeReply(call *command.Call, reply semaphore.Reply) {
 	case *semaphore.Info:
 		c.out.Value(asMap(wire.NewSemaphore(v)))
 	case *semaphore.HolderPage:
-		c.writeHolders(call, matchingHolders(v, call.Match))
+		c.writeHolders(call, v)
 	case *semaphore.WaiterPage:
-		page := matchingWaiters(v, call.Match)
-		c.writePageHeader(page.Next, len(page.Rows))
-		for _, r := range page.Rows {
+		c.writePageHeader(v.Next, len(v.Rows))
+		for _, r := range v.Rows {
 			c.out.Value(asArray(wire.NewWaiter(r)))
 		}
 	case *semaphore.GroupPage:
@@ -61,9 +57,12 @@ func (c *conn) encodeReply(call *command.Call, reply semaphore.Reply) {
 			c.out.Value(asArray(wire.NewGroup(r)))
 		}
 	case *semaphore.KeyPage:
-		c.writeKeys(v, call.Match)
+		c.writePageHeader(v.Next, len(v.Keys))
+		for _, key := range v.Keys {
+			c.out.Bulk(key)
+		}
 	default:
-		c.writeError(backendError(fmt.Errorf("unexpected reply type %T", v)))
+		c.writeError(semaphore.Errorf(semaphore.CodeUncertain, "internal error: unexpected reply type %T", v))
 	}
 }
 
@@ -104,11 +103,7 @@ func (c *conn) writeGrant(call *command.Call, g *semaphore.Grant, lease time.Dur
 	}
 
 	if g.Revocable() {
-		unsent := newUnsentGrant(call, g)
-		unsent.start = start
-		unsent.end = w.Len()
-		unsent.resp3 = w.RESP3()
-		c.unsent = append(c.unsent, unsent)
+		c.unsent = append(c.unsent, unsentGrant{Grant: session.NewGrant(call, g), start: start, end: w.Len(), resp3: w.RESP3()})
 	}
 }
 
@@ -121,16 +116,7 @@ func slotArray(slots []semaphore.Range) stream.Array {
 }
 
 // writeError encodes and counts an error.
-func (c *conn) writeError(err error) { c.out.Error(c.server.metrics.countError(err).Error()) }
-
-// backendError returns the error to send for an error of the backend. Backends give every error a code, so one
-// without a code comes from a bug. It becomes UNCERTAIN, because the request may have been applied.
-func backendError(err error) error {
-	if errors.As(err, new(*semaphore.Error)) {
-		return err
-	}
-	return semaphore.Errorf(semaphore.CodeUncertain, "internal error: %v", err)
-}
+func (c *conn) writeError(err error) { c.out.Error(c.server.sessions.CountError(err).Error()) }
 
 // asMap returns the names and values of a struct of package wire.
 func asMap(reply any) stream.Map {
@@ -158,61 +144,6 @@ func (c *conn) writeHolders(call *command.Call, page *semaphore.HolderPage) {
 			row = append(row, slotArray(r.Slots))
 		}
 		c.out.Value(row)
-	}
-}
-
-// matchingHolders applies MATCH to a page. As in Redis's SCAN, that happens after the page was read, so a search costs
-// the backend no more than a listing. match may be nil.
-func matchingHolders(page *semaphore.HolderPage, match *glob.Glob) *semaphore.HolderPage {
-	if match == nil {
-		return page
-	}
-	matching := &semaphore.HolderPage{Next: page.Next}
-	for _, r := range page.Rows {
-		if rowMatches(match, r.Holder, r.Label, r.Group) {
-			matching.Rows = append(matching.Rows, r)
-		}
-	}
-	return matching
-}
-
-// matchingWaiters is like matchingHolders.
-func matchingWaiters(page *semaphore.WaiterPage, match *glob.Glob) *semaphore.WaiterPage {
-	if match == nil {
-		return page
-	}
-	matching := &semaphore.WaiterPage{Next: page.Next}
-	for _, r := range page.Rows {
-		if rowMatches(match, r.Holder, r.Label, r.Group) {
-			matching.Rows = append(matching.Rows, r)
-		}
-	}
-	return matching
-}
-
-// rowMatches defines what MATCH searches in a holder or a waiter.
-func rowMatches(match *glob.Glob, holder, label, group string) bool {
-	return match.Match(holder) || match.Match(label) || match.Match(group)
-}
-
-// visibleKeys returns the keys that match and that the user may read.
-func (c *conn) visibleKeys(page *semaphore.KeyPage, match *glob.Glob) (keys []string) {
-	for _, key := range page.Keys {
-		if match != nil && !match.Match(key) {
-			continue
-		}
-		if c.user.CanAccessKey([]byte(key), acl.Read) {
-			keys = append(keys, key)
-		}
-	}
-	return keys
-}
-
-func (c *conn) writeKeys(page *semaphore.KeyPage, match *glob.Glob) {
-	keys := c.visibleKeys(page, match)
-	c.writePageHeader(page.Next, len(keys))
-	for _, key := range keys {
-		c.out.Bulk(key)
 	}
 }
 

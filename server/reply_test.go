@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -32,7 +31,6 @@ func TestWriteReply(t *testing.T) {
 		{"usage", command.Call{Request: create}, semaphore.Reply{Value: semaphore.Usage{Capacity: 2, InUse: 5}}, "*3\r\n:2\r\n:5\r\n:0\r\n"},
 		{"an error", command.Call{Request: acquire}, semaphore.Reply{Err: semaphore.ErrQueueFull}, "-QUEUEFULL the queue has reached --max-waiters\r\n"},
 		{"a wrapped error", command.Call{Request: acquire}, semaphore.Reply{Err: fmt.Errorf("step: %w", semaphore.ErrDown)}, "-CLUSTERDOWN no leader can be reached; the request was not applied\r\n"},
-		{"an error without a code is UNCERTAIN", command.Call{Request: acquire}, semaphore.Reply{Err: errors.New("boom")}, "-UNCERTAIN internal error: boom\r\n"},
 		{"an error is one line", command.Call{Request: acquire}, semaphore.Reply{Err: semaphore.Uncertain("a\r\n+OK")},
 			"-UNCERTAIN holder a  +OK (outcome unknown): retry with this HOLDER, or send SEM.CANCEL and then SEM.RELEASE\r\n"},
 		{"cursors are strings", command.Call{Request: create}, semaphore.Reply{Value: &semaphore.KeyPage{Next: 1<<64 - 1, Keys: []string{"\x00\r\n"}}},

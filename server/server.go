@@ -12,13 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/loglimit"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
@@ -32,31 +30,29 @@ const (
 
 // Server serves a backend over the Redis protocol. It is safe for concurrent use.
 type Server struct {
-	backend    semaphore.Backend
 	cfg        Config
-	metrics    *Metrics
 	commands   *command.Table
-	users      *Users
+	sessions   *session.Service
+	users      *session.Users // those of sessions
+	streams    stream.Port
+	metrics    connMetrics
+	warnings   *loglimit.Limiter
 	started    time.Time
 	runID      string
+	lastConnID atomic.Uint64
 	backupTime time.Duration // maxBackupTime, except in tests
 
-	templates     command.Templates
-	calls         []prometheus.Counter // by the index of the command
-	lastConnID    atomic.Uint64
-	streams       stream.Port
-	buffers       *budget.Budget
+	// These share the server among its clients.
+	buffers       *budget.Budget // that of sessions
 	slots         *limit.Conns
 	listings      *limit.Gate // counts rows; see maxRowsInProgress
 	backups       *limit.Gate // see maxBackups
-	usages        sync.Map    // from a user's name to its *usage
-	warnings      *loglimit.Limiter
 	tlsRejections *limit.Gate // see maxTLSRejections
 
 	// Invariant: nothing is added to wg once running has ended. mu is held both to add to wg and to call stop.
 	running context.Context // ends when Shutdown begins
 	stop    context.CancelFunc
-	wg      sync.WaitGroup // counts listeners, connections, rejections and calls of Session.Do
+	wg      sync.WaitGroup // counts listeners, connections and rejections
 
 	mu        sync.Mutex // guards the fields below
 	listeners map[net.Listener]struct{}
@@ -65,49 +61,39 @@ type Server struct {
 
 // New returns a server for backend. The configuration must pass [Config.Validate].
 func New(backend semaphore.Backend, cfg Config) *Server {
+	commands := newCommandTable()
+	sessions := session.NewService(backend, commands, cfg.Config)
+
 	s := &Server{
-		backend:       backend,
 		cfg:           cfg,
-		metrics:       cfg.Metrics,
-		commands:      newCommandTable(),
-		users:         cfg.Users,
+		commands:      commands,
+		sessions:      sessions,
+		users:         sessions.Users(),
+		streams:       stream.Port{RequestTimeout: cfg.HandshakeTimeout, IdleTimeout: cfg.IdleTimeout},
+		warnings:      loglimit.New(cfg.Logger, loglimit.Interval),
 		started:       time.Now(),
 		runID:         rand.Text(),
-		streams:       stream.Port{RequestTimeout: cfg.HandshakeTimeout, IdleTimeout: cfg.IdleTimeout},
 		backupTime:    maxBackupTime,
-		buffers:       cfg.Buffers,
+		buffers:       sessions.Buffers(),
 		listings:      limit.NewGate(maxRowsInProgress),
 		backups:       limit.NewGate(maxBackups),
-		warnings:      loglimit.New(cfg.Logger, loglimit.Interval),
 		tlsRejections: limit.NewGate(maxTLSRejections),
 		listeners:     map[net.Listener]struct{}{},
 		conns:         map[uint64]*conn{},
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
-	if s.metrics == nil {
-		s.metrics = NewMetrics(nil)
-	}
+	s.metrics.register(cfg.Registerer)
 	s.slots = limit.NewConns(limit.ConnsConfig{
 		Max:       cfg.MaxClients,
 		MaxPinned: cfg.MaxClients,
 		Grace:     evictAfter,
-		OnEvict:   s.metrics.rejected.Inc,
+		OnEvict:   func() { s.metrics.rejected.Add(1) },
 	})
-	if s.buffers == nil {
-		s.buffers = budget.New(budget.DefaultLimit, cfg.Logger, nil)
-	}
-	if s.users == nil {
-		s.users = &Users{}
-		s.users.store(acl.FromPasswords(acl.Passwords{}), false)
-	}
-
-	for _, spec := range s.commands.All() {
-		s.calls = append(s.calls, s.metrics.commands.WithLabelValues(spec.Name))
-	}
-
-	s.SetTemplates(cfg.Templates)
 	return s
 }
+
+// Sessions returns the service on which the server runs its clients' requests, for use by the HTTP port. Shutdown stops it.
+func (s *Server) Sessions() *session.Service { return s.sessions }
 
 // Serve accepts connections on l, and closes l when it returns. It returns nil after Shutdown, and an error if
 // l is closed before that.
@@ -182,7 +168,7 @@ func (s *Server) admit(sock *socket.Conn) *conn {
 		return c
 	}
 
-	s.metrics.rejected.Inc()
+	s.metrics.rejected.Add(1)
 	if sock.UsesTLS() {
 		s.rejectTLS(c, err)
 		return nil
@@ -197,6 +183,8 @@ func (s *Server) admit(sock *socket.Conn) *conn {
 // connection after executing the commands that it has received. If ctx ends first, Shutdown closes the remaining
 // connections and returns the cause. In both cases it waits for the server's goroutines.
 func (s *Server) Shutdown(ctx context.Context) error {
+	s.sessions.Stop()
+
 	s.mu.Lock()
 	s.stop()
 	listeners := maps.Clone(s.listeners)
@@ -208,12 +196,13 @@ func (s *Server) Shutdown(ctx context.Context) error {
 
 	// Interrupt the reads. Each connection then notices the shutdown, and closes itself.
 	for _, c := range s.allConns() {
-		c.wake()
+		c.stream.Wake()
 	}
 
 	done := make(chan struct{})
 	go func() {
 		s.wg.Wait()
+		s.sessions.Wait()
 		close(done)
 	}()
 	select {

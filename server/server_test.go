@@ -120,7 +120,7 @@ func TestShutdownAbortsBlockedWrites(t *testing.T) {
 	stuck := strings.Repeat(request("ECHO", strings.Repeat("x", 100_000)), 100)
 	go c.Write([]byte(stuck))
 	testutil.Until(t, "the server is stuck in a write", func() bool {
-		return metricValue(r.calls[r.commands.Find("echo").Index()]) > 3
+		return r.metric(t, "commands_total echo") > 3
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()

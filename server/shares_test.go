@@ -1,11 +1,9 @@
 package server
 
 import (
-	"strings"
 	"testing"
 	"testing/synctest"
 
-	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -46,7 +44,7 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 	const full = "QUEUEFULL this user has 2 waiters on this server, its share of --max-waiters-all"
 	_, users := withUsers(t, threeUsers)
 	inBubble(t, func(t *testing.T, r *testServer) {
-		r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
+		r.fake.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
 		app := r.pipe(t).send("AUTH app sesame").want("+OK\r\n")
 		app.send(wait).want("+WAITING 1000\r\n")
 		app.send(wait).want("+WAITING 1000\r\n")
@@ -54,12 +52,6 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 
 		// A request that finds a free permit needs no place in the queue.
 		app.send("SEM.ACQUIRE free CAPACITY 1 HOLDER a WAIT 1000").want(grantOf("a", 1))
-
-		session, _ := r.Login(socket.New(&replayConn{}, nil), &Credentials{User: "app", Password: "sesame"})
-		reply := session.Do(t.Context(), strings.Fields("SEM.ACQUIRE k WAIT 1"))[0]
-		if reply.Err == nil || reply.Err.Error() != full {
-			t.Errorf("a session got %v, want %s", reply, full)
-		}
 
 		r.fake.endLastWait("k", semaphore.Reply{})
 		app.do("SEM.POLL 0")
@@ -71,7 +63,7 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 func TestTheOnlyUserHasNoShare(t *testing.T) {
 	_, users := withUsers(t, oneUser)
 	inBubble(t, func(t *testing.T, r *testServer) {
-		r.backend.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
+		r.fake.Do([]semaphore.Request{semaphore.Create{Key: "k"}})
 		for range 10 {
 			c := r.pipe(t).send("AUTH app sesame").want("+OK\r\n")
 			c.send("SEM.ACQUIRE k WAIT 1000 ASYNC tag").want("+WAITING 1000\r\n")

@@ -61,7 +61,7 @@ func TestFirstUseInATransactionIsNotResent(t *testing.T) {
 
 func TestResendingFirstUsesEnds(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *testServer) {
-		r.fake.before = func() { time.Sleep(firstUseTimeout) }
+		r.fake.before = func() { time.Sleep(time.Second) }
 		c := r.pipe(t)
 		c.raw(request("SEM.ACQUIRE k1 HOLDER a") + request("SEM.ACQUIRE k2 HOLDER b") + request("SEM.ACQUIRE k3 HOLDER c"))
 		c.want(grantOf("a", 1) + grantOf("b", 2) + busyWithGroups)

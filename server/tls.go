@@ -32,9 +32,9 @@ func (c *conn) handshake() bool {
 		return false
 	}
 
-	if c.violatesProtectedMode(c.users) {
-		c.server.metrics.rejected.Inc()
-		c.writeError(errProtected)
+	if err := c.session.CheckPeer(); err != nil {
+		c.server.metrics.rejected.Add(1)
+		c.writeError(err)
 		c.flush()
 		c.closing = true
 		return false
@@ -47,9 +47,9 @@ func (c *conn) handshakeFailed(err error) {
 		return
 	}
 	if !errors.Is(err, io.EOF) { // a TCP health check is not a failure
-		c.server.metrics.failedHandshakes.Inc()
+		c.server.metrics.failedHandshakes.Add(1)
 	}
-	c.server.cfg.Logger.Debug("TLS handshake failed", "client", c.remoteAddr, "error", err)
+	c.server.cfg.Logger.Debug("TLS handshake failed", "client", c.socket.Address(), "error", err)
 	if errors.Is(err, socket.ErrPlaintext) {
 		c.rejectPlaintext()
 	}

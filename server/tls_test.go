@@ -163,7 +163,7 @@ func TestClientCertificateSatisfiesProtectedMode(t *testing.T) {
 			t.Errorf("without a certificate: got %v, want a certificate error", err)
 		}
 	}
-	testutil.Until(t, "it is counted", func() bool { return metricValue(r.metrics.failedHandshakes) == 1 })
+	testutil.Until(t, "it is counted", func() bool { return r.metrics.failedHandshakes.Load() == 1 })
 }
 
 // A client cannot decrypt a partial record.

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -40,12 +41,12 @@ func writeFile(t testing.TB, path, text string) {
 
 func withPasswordFile(t *testing.T, path string) func(*Config) {
 	t.Helper()
-	return withPasswordFiles(t, PasswordFiles{Default: path})
+	return withPasswordFiles(t, session.PasswordFiles{Default: path})
 }
 
-func withPasswordFiles(t *testing.T, files PasswordFiles) func(*Config) {
+func withPasswordFiles(t *testing.T, files session.PasswordFiles) func(*Config) {
 	t.Helper()
-	users, err := OpenPasswords(files, func(path string) (string, error) {
+	users, err := session.OpenPasswords(files, func(path string) (string, error) {
 		text, err := os.ReadFile(path)
 		if err == nil && len(text) == 0 {
 			err = errors.New("empty")
@@ -196,7 +197,7 @@ func TestPasswordFileIsReloaded(t *testing.T) {
 
 func TestOldPasswordIsAcceptedUntilItsFileChanges(t *testing.T) {
 	dir := t.TempDir()
-	files := PasswordFiles{Default: filepath.Join(dir, "password"), Old: filepath.Join(dir, "old")}
+	files := session.PasswordFiles{Default: filepath.Join(dir, "password"), Old: filepath.Join(dir, "old")}
 	writeFile(t, files.Default, "new")
 	writeFile(t, files.Old, "old")
 	r := start(t, withPasswordFiles(t, files))
@@ -213,7 +214,7 @@ func TestOldPasswordIsAcceptedUntilItsFileChanges(t *testing.T) {
 
 func TestMetricsUserCanOnlyRunInfo(t *testing.T) {
 	dir := t.TempDir()
-	files := PasswordFiles{Default: filepath.Join(dir, "password"), Metrics: filepath.Join(dir, "metrics")}
+	files := session.PasswordFiles{Default: filepath.Join(dir, "password"), Metrics: filepath.Join(dir, "metrics")}
 	writeFile(t, files.Default, "full access")
 	writeFile(t, files.Metrics, "sesame")
 	r := start(t, withPasswordFiles(t, files))

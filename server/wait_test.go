@@ -105,7 +105,7 @@ func TestCanceledWaitsDoNotLeak(t *testing.T) {
 		r.waitFor(t, "k", 1, 0)
 	}
 	testutil.Until(t, "goroutines and connections are as before", func() bool {
-		return runtime.NumGoroutine() <= before && len(r.allConns()) == 1 && metricValue(r.metrics.waiting) == 0
+		return runtime.NumGoroutine() <= before && len(r.allConns()) == 1 && r.sessions.Stats().Waiting == 0
 	})
 	a.send("SEM.RELEASE k a").want(":1\r\n")
 }

@@ -170,13 +170,13 @@ func (a *app) serveClients(registry prometheus.Registerer, cfg server.Config) er
 		}
 	}
 
-	cfg.Metrics = server.NewMetrics(registry)
+	cfg.Registerer = registry
 	cfg.Buffers = a.buffers
 	cfg.Ready = a.backend.Ready
 	cfg.Observer = a.observers
 	a.server = server.New(a.backend, cfg)
 	a.wg.Go(a.server.WatchUsers)
-	a.api.Attach(a.server)
+	a.api.Attach(a.server.Sessions(), a.server)
 	a.started.Store(true)
 
 	for _, l := range a.clientListeners() {

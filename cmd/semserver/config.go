@@ -19,6 +19,7 @@ import (
 	"github.com/semserver/semserver/internal/history"
 	"github.com/semserver/semserver/internal/httpapi"
 	"github.com/semserver/semserver/internal/metrics"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/version"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/server"
@@ -53,7 +54,7 @@ type config struct {
 	https           string
 	maxBufferBytes  *int64 // never nil
 	allowedHosts    []string
-	passwordFiles   server.PasswordFiles
+	passwordFiles   session.PasswordFiles
 	historyInterval *time.Duration // nil for the default
 	grafanaURL      string
 	aclFile         string
@@ -314,7 +315,7 @@ func (c *config) loadUsers() (err error) {
 	case c.passwordFiles.Default != "" && c.aclFile != "":
 		return errors.New(`--password-file and --acl-file cannot be combined; set the password of user "default" in the ACL file`)
 	case c.passwordFiles.Default != "":
-		c.server.Users, err = server.OpenPasswords(c.passwordFiles, readSecret)
+		c.server.Users, err = session.OpenPasswords(c.passwordFiles, readSecret)
 		return err
 	case c.passwordFiles.Old != "":
 		return errors.New("--old-password-file requires --password-file; in an ACL file, give the user both passwords")

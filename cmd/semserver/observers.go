@@ -11,7 +11,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// observers are the three parts that record what happens to semaphores. Together they are the server.Observer.
+// observers are the three parts that record what happens to semaphores. Together they are the session.Observer.
 type observers struct {
 	*eventlog.Log // embedded, because only the log wants to know of revoked grants, backups and restores
 
@@ -28,7 +28,7 @@ func newObservers(cfg *config, registry prometheus.Registerer, ready func() erro
 	}
 }
 
-// Replied implements server.Observer.
+// Replied implements session.Observer.
 func (o *observers) Replied(client semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
 	o.exporter.Replied(request, reply, waited)
 	o.history.Replied(client, request, reply)

@@ -76,4 +76,4 @@ func (c *config) locateTemplate(err *command.TemplateError) error {
 }
 
 // reloadTemplates applies the section "semaphores" and --default-capacity.
-func reloadTemplates(a *app, fresh *config) { a.server.SetTemplates(fresh.server.Templates) }
+func reloadTemplates(a *app, fresh *config) { a.server.Sessions().SetTemplates(fresh.server.Templates) }

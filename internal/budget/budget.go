@@ -47,6 +47,9 @@ func New(limit int, log *slog.Logger, reg prometheus.Registerer) *Budget {
 	return b
 }
 
+// Limit returns the size of the budget in bytes.
+func (b *Budget) Limit() int { return b.limit }
+
 // Used returns the sum of all charges.
 func (b *Budget) Used() int {
 	b.mu.Lock()

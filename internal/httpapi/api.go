@@ -12,8 +12,8 @@ import (
 
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/limit"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server"
 )
 
 //go:embed openapi.yaml
@@ -56,7 +56,7 @@ func (s *Server) apiRoutes() http.Handler {
 	// These reads need no backend, and have their own gate. Operators need them most when there is no leader, and the
 	// other reads then fill their gate while they wait for one.
 	localReads := limit.NewGate(maxConcurrentReads)
-	read("/v1/nodes", localReads, listNodes)
+	read("/v1/nodes", localReads, s.listNodes)
 	read("/v1/semaphores/{name}/history", localReads, s.getHistory)
 
 	mux.HandleFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
@@ -87,7 +87,7 @@ func (s *Server) handler(op operation, parameters []string) http.HandlerFunc {
 		// release it.
 		resp.ServeHTTP(w, r)
 		if err := http.NewResponseController(w).Flush(); err != nil {
-			req.session.RevokeGrants()
+			req.runner.RevokeGrants()
 		}
 	}
 }
@@ -95,9 +95,9 @@ func (s *Server) handler(op operation, parameters []string) http.HandlerFunc {
 // request is an authenticated request to the API.
 type request struct {
 	*http.Request
-	session *server.Session
-	query   url.Values // has only parameters that the route accepts
-	body    []byte
+	runner *session.Runner
+	query  url.Values // has only parameters that the route accepts
+	body   []byte
 }
 
 // parse reads and authenticates a request.
@@ -108,7 +108,7 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []stri
 	if err != nil {
 		return nil, err
 	}
-	session, err := s.admit(r)
+	runner, err := s.admit(r)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []stri
 	if len(body) > 0 && !takesBody {
 		return nil, invalidf("%s takes no body", r.Method)
 	}
-	return &request{Request: r, session: session, query: query, body: body}, nil
+	return &request{Request: r, runner: runner, query: query, body: body}, nil
 }
 
 // readBody reads the body to its end. net/http watches for a disconnect only after that, and a long poll must notice
@@ -166,7 +166,7 @@ func (r *request) key() string { return r.PathValue("name") }
 // do runs a command on the semaphore in the path.
 func (r *request) do(command string, args ...string) semaphore.Reply {
 	words := append([]string{command, r.key()}, args...)
-	return r.session.Do(r.Context(), words)[0]
+	return r.runner.Run(r.Context(), words)[0]
 }
 
 // doWithBody is like do, but takes the arguments from the body.

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -118,7 +119,7 @@ func newUnconnectedFixture(t *testing.T, acl string, options ...func(*Config)) *
 	}
 
 	registry := NewRegistry("test")
-	cfg.Metrics = server.NewMetrics(registry)
+	cfg.Registerer = registry
 	apiConfig := newConfig(new(backend).Ready, registry)
 	apiConfig.MaxConns = 8
 	apiConfig.Exporter = metrics.New(metrics.DefaultConfig(), apiConfig.Ready)
@@ -130,7 +131,7 @@ func newUnconnectedFixture(t *testing.T, acl string, options ...func(*Config)) *
 
 	s := New(apiConfig)
 	f.commands = server.New(f, cfg)
-	s.Attach(f.commands)
+	s.Attach(f.commands.Sessions(), f.commands)
 	f.api = s
 	return f
 }
@@ -350,11 +351,18 @@ type remoteConn struct{ net.Conn }
 func (remoteConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)} }
 
 func TestRemoteClientsNeedAPassword(t *testing.T) {
-	for acl, want := range map[string]string{"": "DENIED", users: "<nil>"} {
-		f := newFixture(t, acl)
-		_, err := f.commands.Login(socket.New(remoteConn{dial(t, f.addr)}, nil), &server.Credentials{User: "default", Password: "secret"})
-		if !strings.HasPrefix(fmt.Sprint(err), want) {
-			t.Errorf("users %q: got %v, want %s", acl, err, want)
+	for acl, want := range map[string]int{"": 403, users: 200} {
+		f := newUnconnectedFixture(t, acl)
+		raw, _ := net.Pipe()
+		ctx := withConn(t.Context(), f.api.newConn(socket.New(remoteConn{raw}, nil)))
+		r := httptest.NewRequestWithContext(ctx, "GET", "http://localhost/v1/whoami", nil)
+		r.SetBasicAuth("default", "secret")
+		w := httptest.NewRecorder()
+
+		f.api.http.Handler.ServeHTTP(w, r)
+
+		if w.Code != want {
+			t.Errorf("users %q: got %d %s, want %d", acl, w.Code, w.Body, want)
 		}
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/semserver/semserver/server"
+	"github.com/semserver/semserver/internal/session"
 )
 
 // defaultUser is assumed if the credentials have no user name, as in Redis.
 const defaultUser = "default"
 
 // admit authenticates an API request, and enforces TLS and the same-origin rule.
-func (s *Server) admit(r *http.Request) (*server.Session, error) {
+func (s *Server) admit(r *http.Request) (*session.Runner, error) {
 	if s.cfg.RequireTLS && !connOf(r).UsesTLS() {
 		return nil, errTLSRequired
 	}
@@ -26,29 +26,31 @@ func (s *Server) admit(r *http.Request) (*server.Session, error) {
 }
 
 // login authenticates a request. It keeps no state, so reloaded users apply to the next request.
-func (s *Server) login(r *http.Request) (*server.Session, error) {
+func (s *Server) login(r *http.Request) (*session.Runner, error) {
 	// Metrics need no TLS, but a password does. If it worked without, nobody would notice that it travels in the clear.
 	// The password is not checked, so this port is no way around --tls-client-ca for guessing either.
 	if s.cfg.RequireTLS && !connOf(r).UsesTLS() && hasCredentials(r) {
 		return nil, errTLSRequired
 	}
 
-	commands := s.commands.Load()
-	if commands == nil {
+	attached := s.attached.Load()
+	if attached == nil {
 		return nil, errStarting
 	}
 
-	credentials, err := credentialsOf(r, commands.HasUser)
+	credentials, err := credentialsOf(r, attached.sessions.Users().Has)
 	if err != nil {
 		return nil, err
 	}
-	session, err := commands.Login(connOf(r).Conn, credentials)
+	conn := connOf(r)
+	peer := session.Peer{Address: conn.Address(), Trusted: conn.Trusted()}
+	runner, err := attached.sessions.Login(conn, peer, credentials)
 	if err != nil {
 		return nil, err
 	}
 
 	// A user without a password accepts any credentials, so the client has not proved who it is.
-	if session.User().AllowsAnonymous() {
+	if runner.User().AllowsAnonymous() {
 		if s.cfg.RequirePassword {
 			return nil, errNoPassword
 		}
@@ -57,16 +59,15 @@ func (s *Server) login(r *http.Request) (*server.Session, error) {
 		}
 	}
 
-	conn := connOf(r)
-	conn.user = session.User().Name
+	conn.user = runner.User().Name
 	conn.slot.Use(conn.user)
-	return session, nil
+	return runner, nil
 }
 
 func hasCredentials(r *http.Request) bool { return r.Header.Get("Authorization") != "" }
 
 // credentialsOf parses the Authorization header. It returns nil if there is none.
-func credentialsOf(r *http.Request, isUser func(string) bool) (*server.Credentials, error) {
+func credentialsOf(r *http.Request, isUser func(string) bool) (*session.Credentials, error) {
 	if !hasCredentials(r) {
 		return nil, nil
 	}
@@ -75,7 +76,7 @@ func credentialsOf(r *http.Request, isUser func(string) bool) (*server.Credentia
 		if user == "" {
 			user = defaultUser
 		}
-		return &server.Credentials{User: user, Password: password}, nil
+		return &session.Credentials{User: user, Password: password}, nil
 	}
 
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
@@ -87,9 +88,9 @@ func credentialsOf(r *http.Request, isUser func(string) bool) (*server.Credentia
 	// the part before the colon counts as a user name only if such a user exists.
 	user, password, hasColon := strings.Cut(token, ":")
 	if hasColon && isUser(user) {
-		return &server.Credentials{User: user, Password: password}, nil
+		return &session.Credentials{User: user, Password: password}, nil
 	}
-	return &server.Credentials{User: defaultUser, Password: token}, nil
+	return &session.Credentials{User: defaultUser, Password: token}, nil
 }
 
 // checkHost rejects a request that could result from DNS rebinding, in which a web page points its own host name at this

@@ -51,7 +51,7 @@ func (c *cache) wrap(op operation) operation {
 			return op(r)
 		}
 
-		key := cacheKey{user: r.session.User(), uri: r.RequestURI}
+		key := cacheKey{user: r.runner.User(), uri: r.RequestURI}
 		stored, _ := c.entries.LoadOrStore(key, new(cacheEntry))
 		entry := stored.(*cacheEntry)
 

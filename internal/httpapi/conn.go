@@ -126,6 +126,12 @@ func (c *conn) handshake() error {
 	return io.EOF // makes net/http close the connection without a response
 }
 
+// Gone implements [session.Client].
+func (c *conn) Gone() bool { return c.PeerClosed() }
+
+// Wake implements [session.Client]. It does nothing, because a runner does not sleep in a read.
+func (c *conn) Wake() {}
+
 // connKey is the context key of a request's connection.
 type connKey struct{}
 

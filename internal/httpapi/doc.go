@@ -8,7 +8,7 @@
 //	/debug/pprof  Go's profiles, for administrators
 //
 // The API is a thin layer over the commands of the Redis protocol. It turns a request into a SEM command (body.go),
-// runs that in a [server.Session], and encodes the reply as a struct of package wire. So validation, defaults and
+// runs that in a [session.Runner], and encodes the reply as a struct of package wire. So validation, defaults and
 // permissions are the same in both protocols.
 //
 // An acquire that waits for a permit keeps its HTTP request open. This package calls that a long poll.

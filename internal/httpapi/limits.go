@@ -23,13 +23,13 @@ func newConns(maxConns int) *limit.Conns {
 // pinForLongPoll protects the request's connection from eviction, unless the client has its share of long polls. One
 // address can take half of them. A user can take four fifths, because many honest clients can share a user.
 func pinForLongPoll(r *request) bool {
-	return connOf(r.Request).slot.Pin(r.session.User().Name, limit.Share{User: 4, Address: 1})
+	return connOf(r.Request).slot.Pin(r.runner.User().Name, limit.Share{User: 4, Address: 1})
 }
 
 // gated returns an operation that runs op inside a gate, so that expensive reads cannot crowd out acquires.
 func gated(gate *limit.Gate, op operation) operation {
 	return func(r *request) response {
-		return readInside(gate, r.Request, r.session.User().Name, func() response { return op(r) })
+		return readInside(gate, r.Request, r.runner.User().Name, func() response { return op(r) })
 	}
 }
 

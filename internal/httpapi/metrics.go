@@ -37,7 +37,7 @@ func NewRegistry(version string) *prometheus.Registry {
 func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	// Reject a scraper that has tried to log in, or whose host name is not allowed. Treating it as anonymous would hide
 	// the series of all semaphores, and the alerts on them would stop working.
-	session, err := s.login(r)
+	runner, err := s.login(r)
 	failedLogin := err != nil && hasCredentials(r)
 	coded, _ := errors.AsType[*semaphore.Error](err) // errors.Is would match every DENIED
 	if failedLogin || coded == errForeignHost {
@@ -47,7 +47,7 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 
 	user := new(acl.User) // has no name and no permissions
 	if err == nil {
-		user = session.User()
+		user = runner.User()
 	}
 
 	// Everyone else gets the zero snapshot. It reports a failed scrape, so that an alert tells the operator.

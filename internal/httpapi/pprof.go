@@ -66,7 +66,7 @@ func (s *Server) serveProfile(w http.ResponseWriter, r *http.Request, h profileH
 	if err != nil {
 		return err
 	}
-	if user := req.session.User(); !user.CanRun(command.PermissionProfile) {
+	if user := req.runner.User(); !user.CanRun(command.PermissionProfile) {
 		return semaphore.Errorf("NOPERM", "user %s has no permission to read profiles; add +@admin or +%s", user.Name, command.PermissionProfile)
 	}
 

@@ -102,7 +102,7 @@ type semaphoreList struct {
 func listSemaphores(r *request) response {
 	cursor := cmp.Or(r.query.Get("cursor"), "0")
 	scan := append([]string{"SEM.SCAN", cursor}, r.options("match", "count")...)
-	reply := r.session.Do(r.Context(), scan)[0]
+	reply := r.runner.Run(r.Context(), scan)[0]
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
 	}
@@ -114,7 +114,7 @@ func listSemaphores(r *request) response {
 		for _, key := range keys {
 			commands = append(commands, []string{"SEM.INFO", key})
 		}
-		for _, reply := range r.session.Do(r.Context(), commands...) {
+		for _, reply := range r.runner.Run(r.Context(), commands...) {
 			if errors.Is(reply.Err, semaphore.ErrNoSemaphore) {
 				continue // deleted since the scan
 			}
@@ -259,7 +259,7 @@ func getOverview(r *request) response {
 		commands = append(commands, command)
 	}
 
-	for _, reply := range r.session.Do(r.Context(), commands...) {
+	for _, reply := range r.runner.Run(r.Context(), commands...) {
 		if reply.Err != nil {
 			return errorResponse(reply.Err)
 		}
@@ -314,7 +314,7 @@ func groupsWithMostWaiters(r *request, first *semaphore.GroupPage, waiters int64
 }
 
 func (s *Server) getHistory(r *request) response {
-	if err := r.session.Authorize("SEM.INFO", r.key()); err != nil {
+	if err := r.runner.Authorize("SEM.INFO", r.key()); err != nil {
 		return errorResponse(err)
 	}
 	history := s.cfg.History.Of(r.key())
@@ -343,8 +343,11 @@ type nodeList struct {
 	Nodes  []wire.Node `json:"nodes"`
 }
 
-func listNodes(r *request) response {
-	nodes, err := r.session.Nodes()
+func (s *Server) listNodes(r *request) response {
+	if err := r.runner.Authorize("SEM.NODE", "LIST"); err != nil {
+		return errorResponse(err)
+	}
+	nodes, err := s.attached.Load().cluster.ListNodes()
 	if err != nil {
 		return errorResponse(err)
 	}
@@ -370,7 +373,7 @@ func (s *Server) getHealth(*request) response {
 		result = health{Reason: err.Error()}
 	}
 
-	nodes, isCluster := s.commands.Load().Nodes()
+	nodes, isCluster := s.attached.Load().cluster.Nodes()
 	if !isCluster {
 		return okResponse(result)
 	}
@@ -401,7 +404,7 @@ func (s *Server) whoAmI(r *request) response {
 		mode = "redis"
 	}
 	return okResponse(identity{
-		User:        r.session.User().Name,
+		User:        r.runner.User().Name,
 		Mode:        mode,
 		Anonymous:   !hasCredentials(r.Request),
 		Permissions: r.permissions(r.query.Get("semaphore")),
@@ -412,5 +415,5 @@ func (s *Server) whoAmI(r *request) response {
 // permissions returns the commands and privileged options that the user may use on a semaphore. It never returns nil,
 // which JSON would show as null.
 func (r *request) permissions(key string) []string {
-	return append([]string{}, r.session.Permissions(key)...)
+	return append([]string{}, r.runner.Permissions(key)...)
 }

@@ -20,8 +20,9 @@ import (
 	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/metrics"
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/socket"
-	"github.com/semserver/semserver/server"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 const (
@@ -75,8 +76,8 @@ type Server struct {
 	http        http.Server
 	crossOrigin http.CrossOriginProtection
 
-	commands atomic.Pointer[server.Server] // runs the API's commands; nil until Attach
-	draining atomic.Bool                   // set by Drain
+	attached atomic.Pointer[attachment] // nil until Attach
+	draining atomic.Bool                // set by Drain
 
 	running context.Context // ends when Shutdown begins
 	stop    context.CancelFunc
@@ -110,8 +111,24 @@ func New(cfg Config) *Server {
 	return s
 }
 
-// Attach sets the server that runs the API's commands. Shutting down that server ends the long polls.
-func (s *Server) Attach(commands *server.Server) { s.commands.Store(commands) }
+// Cluster lists the nodes. Package server implements it.
+type Cluster interface {
+	// ListNodes may ask the nodes, and fails in Redis mode.
+	ListNodes() ([]wire.Node, error)
+	// Nodes returns this node's view without blocking, and false in Redis mode.
+	Nodes() ([]wire.Node, bool)
+}
+
+// attachment holds the arguments of Attach.
+type attachment struct {
+	sessions *session.Service
+	cluster  Cluster
+}
+
+// Attach sets the service that runs the API's commands. Stopping that service ends the long polls.
+func (s *Server) Attach(sessions *session.Service, cluster Cluster) {
+	s.attached.Store(&attachment{sessions: sessions, cluster: cluster})
+}
 
 // ServeTLS is like Serve, but uses TLS. It calls config for each connection. The configuration must not offer
 // HTTP/2, because the limits assume one request at a time per connection.

@@ -15,7 +15,7 @@ func acquire(r *request) response {
 			defer connOf(r.Request).slot.Unpin()
 		} else {
 			// The client cannot have another long poll, but it needs none if a permit is free.
-			r.session.DisableWaiting()
+			r.runner.DisableWaiting()
 			noPermit = errTooManyPolls
 		}
 	}

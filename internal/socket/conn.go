@@ -58,11 +58,25 @@ func (c *Conn) IP() string {
 	return c.ip.String()
 }
 
+// Address returns the client's host:port, or "unix".
+func (c *Conn) Address() string { return formatAddr(c.raw.RemoteAddr()) }
+
+// LocalAddress is like Address, for the server's end.
+func (c *Conn) LocalAddress() string { return formatAddr(c.raw.LocalAddr()) }
+
+// formatAddr returns host:port, or "unix" for the unnamed end of a Unix socket.
+func formatAddr(a net.Addr) string {
+	if a == nil || a.String() == "" || a.String() == "@" {
+		return "unix"
+	}
+	return a.String()
+}
+
 // IsLocal reports whether the client has connected over the loopback interface or a Unix socket.
 func (c *Conn) IsLocal() bool { return c.ip == nil || c.ip.IsLoopback() }
 
-// HasClientCert reports whether the handshake succeeds only with a verified client certificate.
-func (c *Conn) HasClientCert() bool { return c.hasClientCert }
+// Trusted reports whether the client is local, or cannot complete its handshake without a verified certificate.
+func (c *Conn) Trusted() bool { return c.IsLocal() || c.hasClientCert }
 
 // Read implements net.Conn.
 func (c *Conn) Read(b []byte) (int, error) { return c.stream.Read(b) }

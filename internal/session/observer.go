@@ -1,4 +1,4 @@
-package server
+package session
 
 import (
 	"time"
@@ -20,13 +20,8 @@ type Observer interface {
 	Restored(c semaphore.Client, backup backupfile.Summary, force bool)
 }
 
-func (c *conn) identity() semaphore.Client {
-	info := c.info.Load()
-	return semaphore.Client{User: info.login.user, Name: info.name, Address: c.remoteAddr}
-}
-
-func (c *conn) observe(request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
-	if o := c.server.cfg.Observer; o != nil {
-		o.Replied(c.identity(), request, reply, waited)
+func (s *Session) observe(request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
+	if o := s.service.cfg.Observer; o != nil {
+		o.Replied(s.Identity(), request, reply, waited)
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package session
 
 import (
 	"container/list"
@@ -10,19 +10,19 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// fetchTimeout is how long the result of an ASYNC wait may stay unfetched before the server closes the connection. A
+// FetchTimeout is how long the result of an ASYNC wait may stay unfetched before the server closes the connection. A
 // frozen client keeps its connection open but never fetches. Without this limit, each of its waits would be granted
 // in turn, and would block the permit for a full lease.
-const fetchTimeout = 5 * time.Second
+const FetchTimeout = 5 * time.Second
 
-// wait is a queued SEM.ACQUIRE: a blocking one, one with ASYNC, or an HTTP long poll.
-type wait struct {
-	call    command.Call
-	backend *semaphore.Waiting
-	began   time.Time
-	usage   *usage // of the user who started the wait
+// Wait is a queued SEM.ACQUIRE: a blocking one, one with ASYNC, or an HTTP long poll.
+type Wait struct {
+	call      command.Call
+	backend   *semaphore.Waiting
+	began     time.Time
+	userWaits *atomic.Int64 // of the user who started the wait
 
-	// These fields belong to the connection's goroutine.
+	// These fields belong to the session's goroutine.
 	leaving bool  // the server has asked the backend to end the wait
 	reason  error // why it did so; the client gets this error if the backend replies with nil
 
@@ -33,7 +33,7 @@ type wait struct {
 }
 
 // memory estimates the size of the wait in bytes.
-func (w *wait) memory() int64 {
+func (w *Wait) memory() int64 {
 	const structs = 512 // the wait, its request and its reply
 	r := w.call.Request.(semaphore.Acquire)
 	return int64(structs + len(w.call.Tag) + len(r.Key) + len(r.Holder) + len(r.Owner) + len(r.Group) + len(r.Label))
@@ -41,7 +41,7 @@ func (w *wait) memory() int64 {
 
 // leave asks the backend to end the wait, unless the server has already done so. end is w.backend.Cancel, HangUp or
 // Detach. The client gets reason, unless the backend replies with a grant or an error.
-func (w *wait) leave(end func(), reason error) {
+func (w *Wait) leave(end func(), reason error) {
 	if w.leaving {
 		return
 	}
@@ -50,17 +50,17 @@ func (w *wait) leave(end func(), reason error) {
 	end()
 }
 
-// waitSet holds the waits of one connection. The backend ends them, on any goroutine, and the connection's
+// waitSet holds the waits of one session. The backend ends them, on any goroutine, and the session's
 // goroutine collects them. The backend holds its own locks when it takes mu, so calling the backend with mu held
 // could deadlock.
 type waitSet struct {
 	onEnd     func() // called after a wait has ended; must not block
-	onOverdue func() // called when a result has stayed unfetched for fetchTimeout
+	onOverdue func() // called when a result has stayed unfetched for FetchTimeout
 
 	// Invariant: a wait is in open until it ends. An ASYNC wait is then in results until it is fetched.
 	mu      sync.Mutex
-	open    list.List   // of *wait, oldest first
-	results []*wait     // ASYNC waits that have ended and are unfetched, in the order in which they ended
+	open    list.List   // of *Wait, oldest first
+	results []*Wait     // ASYNC waits that have ended and are unfetched, in the order in which they ended
 	overdue *time.Timer // calls onOverdue; armed while results is not empty, and nil before the first result
 
 	// bytes is the memory of results. It changes only while mu is held, but can be read without it.
@@ -68,7 +68,7 @@ type waitSet struct {
 }
 
 // add registers a wait, which may end at once.
-func (s *waitSet) add(w *wait) {
+func (s *waitSet) add(w *Wait) {
 	s.mu.Lock()
 	w.element = s.open.PushBack(w)
 	s.mu.Unlock()
@@ -80,7 +80,7 @@ func (s *waitSet) add(w *wait) {
 }
 
 // end stores the backend's reply to a wait.
-func (s *waitSet) end(w *wait, reply semaphore.Reply) {
+func (s *waitSet) end(w *Wait, reply semaphore.Reply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open.Remove(w.element)
@@ -98,7 +98,7 @@ func (s *waitSet) end(w *wait, reply semaphore.Reply) {
 }
 
 // hasEnded reports whether the wait has its reply.
-func (s *waitSet) hasEnded(w *wait) bool {
+func (s *waitSet) hasEnded(w *Wait) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return w.element == nil
@@ -111,23 +111,20 @@ func (s *waitSet) count() (open, results int) {
 	return s.open.Len(), len(s.results)
 }
 
-// resultBytes returns the memory of the unfetched results.
-func (s *waitSet) resultBytes() int { return int(s.bytes.Load()) }
-
 // newestFirst returns the open waits in the order in which to end them. If the oldest left first, the backend
 // could grant permits to those behind it, which are about to leave too.
-func (s *waitSet) newestFirst() []*wait {
+func (s *waitSet) newestFirst() []*Wait {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	waits := make([]*wait, 0, s.open.Len())
+	waits := make([]*Wait, 0, s.open.Len())
 	for e := s.open.Back(); e != nil; e = e.Prev() {
-		waits = append(waits, e.Value.(*wait))
+		waits = append(waits, e.Value.(*Wait))
 	}
 	return waits
 }
 
 // fetch removes up to limit results, oldest first. It also returns how many waits remain, open or unfetched.
-func (s *waitSet) fetch(limit int) (fetched []*wait, left int) {
+func (s *waitSet) fetch(limit int) (fetched []*Wait, left int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.results) <= limit {
@@ -152,7 +149,7 @@ func (s *waitSet) resetOverdueLocked() {
 		s.overdue.Stop()
 		return
 	}
-	remaining := fetchTimeout - time.Since(s.results[0].ended)
+	remaining := FetchTimeout - time.Since(s.results[0].ended)
 	if s.overdue == nil {
 		s.overdue = time.AfterFunc(remaining, s.onOverdue)
 		return
