@@ -150,12 +150,18 @@ func logKept(out *printer, kept settings.Kept) {
 		groups[i] = termtext.Bytes(group)
 	}
 
-	names := termtext.Quote(kept.Groups[0])
-	if len(kept.Groups) > 1 {
-		names += fmt.Sprintf(" and %d more", len(kept.Groups)-1)
-	}
+	names := firstAndCount(kept.Groups)
 	out.log(object{{"event", "kept"}, {"semaphore", kept.Name}, {"groups", groups}},
 		fmt.Sprintf("%s: keeping group overrides that the file does not list: %s", termtext.Quote(kept.Name), names))
+}
+
+// firstAndCount abbreviates a list of at least one name, as in "acme and 2 more".
+func firstAndCount(names []string) string {
+	first := termtext.Quote(names[0])
+	if len(names) == 1 {
+		return first
+	}
+	return fmt.Sprintf("%s and %d more", first, len(names)-1)
 }
 
 // applyReport prints the changes of apply, and counts them.

@@ -3,12 +3,14 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/semaphore"
 )
 
 type exportOptions struct {
@@ -24,7 +26,11 @@ func newExportCommand(a *app) *cobra.Command {
 		Short: "Write the settings of semaphores as YAML",
 		Long: `Write the capacity, the settings, the group overrides and the token floor of
 all semaphores, or of those whose names match a glob pattern. semctl apply
-reads the result. Holders, waiters and pauses are not exported.`,
+reads the result. Holders, waiters and pauses are not exported.
+
+A semaphore whose capacity comes from clients is left out, because applying
+the file would fix that capacity. If it has settings other than an idle time,
+it is written, with a warning.`,
 		Example: `  semctl export > semaphores.yaml
   semctl export 'llm-*' --no-min-token`,
 		ValidArgsFunction: a.complete(semaphoreNames),
@@ -48,23 +54,46 @@ func (opts *exportOptions) run(ctx context.Context, server *settings.Server, out
 		return err
 	}
 
-	entries := make([]semfile.Entry, len(semaphores))
-	for i, sem := range semaphores {
+	var entries []semfile.Entry
+	var fromClients []string // the names of the entries whose capacity comes from clients
+	for _, sem := range semaphores {
 		if opts.drained {
 			if err := checkDrained(sem); err != nil {
 				return err
 			}
 		}
-		entries[i] = sem.Entry
-		if opts.noMinToken {
-			entries[i].MinToken = 0
+
+		// A capacity in a file is an operator's, so it would overrule later changes in the clients' code.
+		if sem.FromClients {
+			if !hasSettings(sem.Entry) {
+				continue
+			}
+			fromClients = append(fromClients, sem.Name)
 		}
+
+		entry := sem.Entry
+		if opts.noMinToken {
+			entry.MinToken = 0
+		}
+		entries = append(entries, entry)
 	}
 
-	if len(entries) == 0 {
+	if len(semaphores) == 0 {
 		out.note(noSemaphores(opts.pattern))
 	}
+	if leftOut := len(semaphores) - len(entries); leftOut > 0 {
+		out.note(fmt.Sprintf("%d left out, because clients set their capacity and create them again", leftOut))
+	}
+	if len(fromClients) > 0 {
+		out.note(fmt.Sprintf("warning: clients set the capacity of %s; applying this file overrules them", firstAndCount(fromClients)))
+	}
 	return semfile.Write(out.stdout, entries)
+}
+
+// hasSettings reports whether an entry has more than the capacity and the idle time that an acquire gives a semaphore.
+func hasSettings(entry semfile.Entry) bool {
+	onlyIdle := semaphore.Settings{Idle: entry.Settings.Idle}
+	return entry.Settings != onlyIdle || len(entry.Groups) > 0
 }
 
 // checkDrained returns an error if a semaphore has holders, or can get new ones, whose tokens would exceed its floor.

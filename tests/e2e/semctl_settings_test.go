@@ -57,6 +57,8 @@ func TestSemctlMoveFromRedisModeToACluster(t *testing.T) {
 	redisMode.Want(int64(1), "SEM.RELEASE", "jobs", "h")
 	move.wantExit(0).awaitOutput("3 created")
 
+	// The cluster has all but the semaphore whose capacity comes from clients.
+	redisMode.Want(int64(1), "SEM.DELETE", "implicit")
 	const export = "export --no-min-token"
 	if got, want := semctlOutput(t, balancer.Addr, export), semctlOutput(t, old.Addr, export); got != want {
 		t.Errorf("the cluster has:\n%s\nRedis has:\n%s", got, want)

@@ -43,7 +43,7 @@ func compare(stored *Semaphore, want semfile.Entry) Diff {
 	// The file makes the capacity an operator's, which is a change even if the clients have the same number.
 	haveValues := have.Values()
 	for i, v := range haveValues {
-		if v.Key == "capacity" && stored != nil && stored.fromClients {
+		if v.Key == "capacity" && stored != nil && stored.FromClients {
 			haveValues[i].Text += " (from clients)"
 		}
 	}

@@ -40,17 +40,17 @@ func NewServer(c *client.Client, config client.Config) *Server {
 // are only those with an override.
 type Semaphore struct {
 	semfile.Entry
-	Taken  int64 // permits that are held or in quarantine
-	Paused bool
+	Taken       int64 // permits that are held or in quarantine
+	Paused      bool
+	FromClients bool // no operator has set the capacity
 
-	fromClients bool // no operator has set the capacity
-	hasGroups   bool // SEM.GROUPS has rows, which need not be overrides
+	hasGroups bool // SEM.GROUPS has rows, which need not be overrides
 }
 
 func newSemaphore(info client.Info) *Semaphore {
 	return &Semaphore{
 		Entry:       entryOf(info),
-		fromClients: info.CapacitySource == client.CapacityFromClients,
+		FromClients: info.CapacitySource == client.CapacityFromClients,
 		Taken:       info.InUse + info.Quarantined,
 		Paused:      info.Paused > 0,
 		hasGroups:   info.Groups > 0,
