@@ -105,6 +105,31 @@ func wantTemplateWithoutTheLibrary(t *testing.T, n *testserver.Node) {
 	noError(t, raw.CheckUsage("llm-http", 1, 4, 0))
 }
 
+func TestServerTakesNoCapacityFromAUserWhoMayNotCreate(t *testing.T) {
+	t.Parallel()
+	const users = "user default on nopass ~* +@all\nuser app on >secret ~* +sem.acquire\n"
+	config := tempFile(t, "semaphores: []\n")
+	n := testserver.Start(t, "--acl-file", tempFile(t, users), "--config", config)
+	owner := n.Dial()
+	app := n.Dial()
+	app.Want("OK", "AUTH", "app", "secret")
+
+	owner.Acquire("s", "HOLDER", "owner", "CAPACITY", 3)
+	owner.MustDo("SEM.RELEASE", "s", "owner")
+	app.MustSend("SEM.ACQUIRE", "s", "CAPACITY", 1)
+	app.WantError("NOPERM")
+	noError(t, owner.CheckUsage("s", 0, 3, 0))
+
+	// A template's capacity lets the user send CAPACITY. But this semaphore is older, so its capacity is still the clients'.
+	writeFile(t, config, "semaphores:\n  - {match: s, capacity: 5}\n")
+	n.Signal(syscall.SIGHUP)
+	n.AwaitLog("configuration reloaded")
+	app.Acquire("s", "CAPACITY", 100)
+	noError(t, owner.CheckUsage("s", 1, 2, 0))
+	app.Acquire("s", "CAPACITY", 1)
+	noError(t, owner.CheckUsage("s", 2, 1, 0))
+}
+
 func TestServerAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
 	t.Parallel()
 	const tenants = 300

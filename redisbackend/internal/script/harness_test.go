@@ -182,6 +182,10 @@ func (s *server) info() *semaphore.Info { return s.do(semaphore.Inspect{})[0].Va
 func acquire(holder string) semaphore.Acquire { return semaphore.Acquire{Holder: holder, Permits: 1} }
 func release(holder string) semaphore.Release { return semaphore.Release{Holder: holder} }
 
+func withCapacity(holder string, capacity int64) semaphore.Acquire {
+	return semaphore.Acquire{Holder: holder, Permits: 1, Create: true, Capacity: capacity}
+}
+
 func wait(holder string) semaphore.Acquire {
 	return semaphore.Acquire{Holder: holder, Permits: 1, Wait: time.Hour}
 }

@@ -112,6 +112,22 @@ func TestDeletedKeyIsRebuilt(t *testing.T) {
 	}
 }
 
+func TestDeletedCapacitiesAreCountedAgain(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.want("low@0 middle@1 high@2", withCapacity("low", 3), withCapacity("middle", 4), withCapacity("high", 6))
+	a.equal(a.raw("DEL", "k:capacities"), int64(1))
+
+	// Without the key, the latest number would seem to be the next one.
+	a.want("1", release("low"))
+	a.advance(time.Second)
+	a.want("0", Maintain{})
+	a.wantPermits(2, 2)
+	a.want("x@0 y@3 nil", withCapacity("x", 6), withCapacity("y", 6), withCapacity("z", 6))
+
+	a.want("1", release("middle"))
+	a.wantPermits(3, 3)
+}
+
 func TestLostHolderIsRestoredOnlyByItsToken(t *testing.T) {
 	a, _ := setup(t, 2)
 	g := a.grant(acquire("x"))
@@ -144,6 +160,15 @@ func TestAdoptedKeysGetNoDefaultIdle(t *testing.T) {
 	a.want("x@0 1", semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: 1}, release("x"))
 	a.advance(48 * time.Hour)
 	a.want("0", Maintain{})
+}
+
+func TestAdoptedKeysHaveAnOperatorsCapacity(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.raw("RPUSH", "k:permits", "p", "p")
+	a.want("x@0 1", withCapacity("x", 2), release("x"))
+
+	a.want("high@0 low@1 nil", withCapacity("high", 5), withCapacity("low", 1), withCapacity("full", 5))
+	a.wantPermits(0, 2)
 }
 
 func TestFirstUseAdoptsRawKeysWithItsTemplate(t *testing.T) {
