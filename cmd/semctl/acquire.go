@@ -47,7 +47,7 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 	}
 
 	flags := cmd.Flags()
-	define(flags, &opts.limit.Capacity, "capacity", "", intAtLeast(1), "create the semaphore with `n` permits if it does not exist")
+	define(flags, &opts.limit.Capacity, "capacity", "", intAtLeast(1), "limit the semaphore to `n` permits, and create it if necessary")
 	define(flags, &opts.limit.Permits, "permits", "1", intAtLeast(1), "acquire `n` permits at once")
 	opts.request.define(flags, "0s")
 	flags.BoolVar(&opts.showSlots, "slots", false, "print all slots, not only the first")

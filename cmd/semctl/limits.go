@@ -44,7 +44,7 @@ func (f *limitFlags) define(a *app, cmd *cobra.Command) {
 
 	flags := cmd.Flags()
 	flags.Var(repeatable(addName), "sem", "semaphore `name` (required); repeat it to acquire several, in this order")
-	flags.Var(addNumber("capacity"), "capacity", "create the preceding --sem with `n` permits if it does not exist")
+	flags.Var(addNumber("capacity"), "capacity", "limit the preceding --sem to `n` permits, and create it if necessary")
 	flags.Var(addNumber("permits"), "permits", "acquire `n` permits of the preceding --sem (default 1)")
 
 	// The arguments before a flag do not matter for its value, so do not pass them on.

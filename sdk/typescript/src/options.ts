@@ -22,7 +22,7 @@ export interface ClientOptions {
 
 /** What to acquire, and how long to wait for it. */
 export interface AcquireOptions {
-  /** Creates the semaphore with this capacity if it does not exist. */
+  /** The most permits in use, unless an operator has set the capacity. Creates the semaphore if necessary. */
   capacity?: number | undefined;
   /** How long to wait for a permit. 0 tries once. Default: no limit. */
   waitMs?: number | undefined;

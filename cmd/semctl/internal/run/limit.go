@@ -15,7 +15,7 @@ const capacityTimeout = 3 * time.Second
 // Limit is one of the semaphores that a job or a request needs.
 type Limit struct {
 	Name     string
-	Capacity int64 // creates the semaphore if it does not exist; 0 if it must exist
+	Capacity int64 // see client.Capacity; 0 if the semaphore must exist
 	Permits  int64 // 0 for one
 }
 

@@ -14,7 +14,7 @@ MIN_LEASE = 0.2  # a shorter one would be mostly margin
 class AcquireOptions(TypedDict, total=False):
     """The keyword arguments of `permit` and `acquire`. Times are in seconds, and None selects the default."""
 
-    capacity: int | None  # creates the semaphore if it does not exist
+    capacity: int | None  # the most permits in use, unless an operator has set that; creates the semaphore
     wait: float | None  # no limit by default; 0 tries once
     lease: float | None  # how long the permit outlives a crashed process
     permits: int | None  # acquires this many, all or none

@@ -32,7 +32,7 @@ public final class DistributedSemaphore {
                 failOpen);
     }
 
-    /** Creates the semaphore with this capacity if it does not exist. */
+    /** Limits the permits in use, unless an operator has set the capacity. Creates the semaphore if necessary. */
     public DistributedSemaphore capacity(int capacity) {
         return with("CAPACITY", capacity);
     }

@@ -184,7 +184,7 @@ class SemserverTest extends TestWithServer {
 
         Duration second = Duration.ofSeconds(1);
         assertEquals(Optional.of(second), new NoPermitException("busy", "rate", second).retryAfter());
-        assertEquals("CONFLICT", new ServerException("CONFLICT another capacity").code());
+        assertEquals("CONFLICT", new ServerException("CONFLICT other settings").code());
     }
 
     @Test
