@@ -68,7 +68,6 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	if err != nil {
 		return nil, err
 	}
-	r.caller = callerPC()
 	c.warnIfSelfWait(ctx, r)
 
 	if r.outer != nil {
@@ -98,6 +97,9 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	}
 	if err == nil {
 		c.warnIfOverruled(r, g)
+		if isTracked(r, g) {
+			r.caller = callerPC(0)
+		}
 		return c.newPermit(workCtx, r, g, nil), nil
 	}
 

@@ -65,7 +65,10 @@ func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage 
 		unguarded:   outage != nil,
 	}
 	s.parent = ctx
-	s.ctx, s.cancel = context.WithCancelCause(context.WithValue(ctx, enclosingKey{}, s))
+	if isTracked(r, g) {
+		ctx = context.WithValue(ctx, enclosingKey{}, s)
+	}
+	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.renewer = newRenewer(g.lease, c.alarms, s.renew)
 
 	if r.outer != nil {

@@ -6,13 +6,24 @@ import (
 	"runtime"
 )
 
-// enclosingKey is the key under which the context of a permit has its *permitState.
+// maxDepth is how many permits of its size must exhaust the semaphore for a permit to be tracked. Others are spared the
+// cost of looking at the stack.
+const maxDepth = 4
+
+// enclosingKey is the key under which the context of a tracked permit has its *permitState.
 type enclosingKey struct{}
 
-// callerPC returns the place that has called Acquire or Do. Only acquire may call it.
-func callerPC() uintptr {
+// isTracked reports whether warnIfSelfWait counts a grant.
+func isTracked(r *request, g grant) bool {
+	isPlaceholder := g.token == 0
+	limit := limitOf(r, g)
+	return !isPlaceholder && limit > 0 && limit <= r.permits*maxDepth
+}
+
+// callerPC returns the place that has called Acquire or Do. depth is the number of functions between acquire and callerPC.
+func callerPC(depth int) uintptr {
 	var pc [1]uintptr
-	runtime.Callers(4, pc[:]) // skips Callers, callerPC, acquire and the exported method
+	runtime.Callers(4+depth, pc[:]) // also skips Callers, callerPC, acquire and the exported method
 	return pc[0]
 }
 
@@ -39,20 +50,21 @@ func (c *Client) warnIfSelfWait(ctx context.Context, r *request) {
 		}
 
 		needed += held.request.permits
-		if limit := held.limit(); limit > 0 && needed > limit {
-			if _, warned := c.warned.LoadOrStore(r.caller, true); !warned {
+		if needed > limitOf(held.request, held.grant) {
+			caller := callerPC(1)
+			if _, warned := c.warned.LoadOrStore(caller, true); !warned {
 				c.logger.Warn("semserver: a task waits for permits that it holds itself",
-					"semaphore", r.name, "waits_at", placeOf(r.caller), "acquired_at", placeOf(held.request.caller))
+					"semaphore", r.name, "waits_at", placeOf(caller), "acquired_at", placeOf(held.request.caller))
 			}
 			return
 		}
 	}
 }
 
-// limit returns the most permits that can be in use while this one is held. It is not positive if that is unknown.
-func (s *permitState) limit() int64 {
-	if s.grant.operator > 0 || s.request.capacity == nil || s.outage != nil {
-		return s.grant.operator
+// limitOf returns the most permits that can be in use while a grant is held. It is not positive if that is unknown.
+func limitOf(r *request, g grant) int64 {
+	if g.operator > 0 || r.capacity == nil {
+		return g.operator
 	}
-	return *s.request.capacity
+	return *r.capacity
 }

@@ -96,9 +96,8 @@ export class Client {
 
   /** Runs `work` with a permit. Throws the error of `work`, or else the reason of {@link Permit.signal}. */
   async withPermit<T>(name: string, options: AcquireOptions, work: (permit: Permit) => T | PromiseLike<T>): Promise<T> {
-    const place = new Error("it has acquired them here");
     const { permit, limit } = await this.#acquire(name, options);
-    const block = { context: this.#context, permit, permits: options.permits ?? 1, limit, place };
+    const block = { context: this.#context, permit, permits: options.permits ?? 1, limit };
 
     let result: T;
     try {

@@ -11,20 +11,32 @@ export interface Block {
   permits: number;
   /** The most permits that can be in use while this one is held, as far as we know. */
   limit: number;
+}
+
+interface TrackedBlock extends Block {
   /** Its stack says where the block is. */
   place: Error;
 }
 
-/** The blocks that enclose the current code. Some may have ended since. */
-const enclosing = new AsyncLocalStorage<readonly Block[]>();
+/**
+ * A block is tracked only if this many like it exhaust the semaphore. Tracking adds almost half to the processor time of
+ * an acquire, and before Node.js 24, an AsyncLocalStorage that is in use slows every promise of the process.
+ */
+const MAX_DEPTH = 4;
 
-function heldBlocks(): Block[] {
+/** The blocks that enclose the current code. Some may have ended since. */
+const enclosing = new AsyncLocalStorage<readonly TrackedBlock[]>();
+
+function heldBlocks(): TrackedBlock[] {
   return (enclosing.getStore() ?? []).filter(({ permit }) => permit.granted && permit.remainingMs > 0);
 }
 
 /** Runs the work of a block. */
 export function runInBlock<T>(block: Block, work: () => T): T {
-  return enclosing.run([...heldBlocks(), block], work);
+  if (block.permits * MAX_DEPTH < block.limit) return work();
+
+  const place = new Error("it has acquired them here");
+  return enclosing.run([...heldBlocks(), { ...block, place }], work);
 }
 
 /** Warns, once for each place, if the enclosing blocks leave no room for a request that may wait. */

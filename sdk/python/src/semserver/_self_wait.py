@@ -8,12 +8,18 @@ from ._engine import Engine
 from ._holder import Holder
 from ._threads import logger
 
+# A block is tracked only if this many like it exhaust the semaphore. Tracking adds a tenth to the time of an acquire.
+MAX_DEPTH = 4
+
 # The holders whose blocks enclose the current code, each with its place. Some may have ended since.
 _enclosing: ContextVar[tuple[tuple[Holder, str], ...]] = ContextVar("semserver_enclosing", default=())
 
 
 def enter_block(holder: Holder) -> None:
     """Record that the current thread or task keeps a permit until its block ends."""
+    if holder.permits * MAX_DEPTH < holder.limit:
+        return
+
     still_held = (entry for entry in _enclosing.get() if not entry[0].released)
     _enclosing.set((*still_held, (holder, _caller())))
 

@@ -10,6 +10,9 @@ final class SelfWaits {
     /** Bounds the work for a thread that acquires many permits for others. */
     private static final int MAX_TRACKED = 64;
 
+    /** A permit is tracked only if this many like it exhaust the semaphore, because a walk of the stack is slow. */
+    private static final long MAX_DEPTH = 4;
+
     private record Held(Lease lease, long permits, long limit, String place) {}
 
     /** The latest leases of each thread's blocking acquires. Some may have ended since. */
@@ -24,6 +27,9 @@ final class SelfWaits {
             limit = request.capacity();
         }
         if (limit <= 0 || lease.grant() == Grant.NONE) {
+            return;
+        }
+        if (request.permits() * MAX_DEPTH < limit) {
             return;
         }
 
