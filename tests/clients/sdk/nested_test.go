@@ -66,8 +66,11 @@ func (f *fixture) startNestedExample() (*exec.Cmd, *testutil.LogBuffer) {
 func TestNestedBlocksOfTheGuide(t *testing.T) {
 	run(t, setup{modes: "one"}, func(f *fixture) {
 		const gpu, licence = "gpu:host-7", "licence"
-		f.do("SEM.CREATE", gpu, 1, "LEASE", 4000)
-		f.do("SEM.CREATE", licence, 0, "LEASE", 4000)
+
+		// These are the capacities of the guide. With others, the libraries would warn that they are overruled.
+		f.do("SEM.CREATE", gpu, 2, "LEASE", 4000)
+		f.do("SEM.CREATE", licence, 10, "LEASE", 4000)
+		f.do("SEM.PAUSE", licence, time.Hour.Milliseconds())
 		cmd, output := f.startNestedExample()
 
 		var want string // matches the output so far
@@ -92,7 +95,7 @@ func TestNestedBlocksOfTheGuide(t *testing.T) {
 		revoke(gpu)
 
 		// The loss of either permit stops the work.
-		f.setCapacity(licence, 1)
+		f.do("SEM.PAUSE", licence, 0)
 		awaitLine("solving on 0")
 		revoke(gpu)
 		awaitLine("solving on 0")
