@@ -14,6 +14,16 @@ import (
 // maxBatchBytes is the size of the commands at which a batch is full.
 const maxBatchBytes = 64 << 10
 
+// batch holds requests and polls that go to the backend in one call.
+type batch struct {
+	calls    []command.Call
+	requests int // the calls other than polls
+	bytes    int // the size of the commands on the wire
+	memory   int // an estimate, until the replies are encoded; EXEC counts its calls here too
+
+	lastSize int // the calls in the previous batch, to allocate the array in one step
+}
+
 // addToBatch adds a request or a SEM.POLL to the batch. It executes the batch if that is full, and after two kinds
 // of request. One is a blocking SEM.ACQUIRE, because later commands must not run until it has its reply. The other
 // is a listing, such as SEM.HOLDERS, so that only one page of rows is in memory at a time.
@@ -22,109 +32,115 @@ func (c *conn) addToBatch(call *command.Call, size int) {
 		c.writeError(err) // enterListings has executed the batch
 		return
 	}
-
 	if call.MayWait {
 		c.session.LimitWait(call)
 	}
-	c.batch = append(c.batch, *call)
-	c.batchBytes += size
+
+	b := &c.batch
+	if b.calls == nil {
+		b.calls = make([]command.Call, 0, b.lastSize)
+	}
+	b.calls = append(b.calls, *call)
+	b.bytes += size
+	b.memory += memoryOfCalls(1, size)
 	if !call.IsPoll {
-		c.batchRequests++
+		b.requests++
 	}
 
 	switch {
 	case call.Blocks():
-		c.session.SetBlocked(true)
-		c.execBatch()
-		c.session.SetBlocked(false)
-	case call.Rows > 0 || len(c.batch) == semaphore.MaxBatch || c.batchBytes >= maxBatchBytes:
+		c.execBlocking()
+	case call.Rows > 0 || len(b.calls) == semaphore.MaxBatch || b.bytes >= maxBatchBytes:
 		c.execBatch()
 	}
 }
 
-// execBatch passes the batch to the backend and encodes the replies.
-func (c *conn) execBatch() {
-	if len(c.batch) == 0 {
+// execBlocking executes a batch that ends with a blocking SEM.ACQUIRE, and blocks until that has its reply.
+func (c *conn) execBlocking() {
+	c.session.SetBlocked(true)
+	w := c.execBatch()
+	if w == nil {
+		c.session.SetBlocked(false)
 		return
+	}
+
+	c.flush() // earlier replies must not wait for this one
+	reply := c.session.Await(w, c.watch)
+	c.session.SetBlocked(false) // first, so that a client that has its reply is never listed as blocked
+
+	c.writeReply(w.Call(), reply)
+	c.flush()
+}
+
+// execBatch passes the batch to the backend and encodes the replies. If the backend has queued a blocking SEM.ACQUIRE, it
+// returns that wait instead of a reply. Only execBlocking can get one.
+func (c *conn) execBatch() (blocking *session.Wait) {
+	calls := c.batch.calls
+	if len(calls) == 0 {
+		return nil
 	}
 
 	c.dropStaleRequests()
 	c.chargeBuffers()
 
 	began := time.Now()
-	c.gatherer.end(c.batchRequests, began)
-	replies := c.session.Do(c.batch)
+	c.gatherer.end(c.batch.requests, began)
+	replies := c.session.Do(calls)
 	c.gatherer.callTime = time.Since(began)
-	c.encodePages(c.batch, replies)
+	c.batch.memory += memoryOfSlots(replies)
+	c.encodePages(calls, replies)
 
 	// Polls and dropped requests have no reply in replies.
-	for i := range c.batch {
-		call := &c.batch[i]
+	for i := range calls {
+		call := &calls[i]
 		switch {
 		case call.IsPoll:
 			c.writeResults()
-			c.flushIfFull()
 		case call.Request == nil: // dropped by dropStaleRequests
 			c.writeNoPermit(call, semaphore.Reply{})
 		default:
-			reply := replies[0]
+			blocking = c.answer(call, replies[0])
 			replies = replies[1:]
-			c.answer(call, reply)
 		}
+		c.flushIfFull()
 	}
 
-	clear(c.batch)
-	c.batch = c.batch[:0]
-	c.batchRequests = 0
-	c.batchBytes = 0
+	c.batch = batch{calls: emptied(calls), lastSize: len(calls)}
+	return blocking
 }
 
 // dropStaleRequests removes the requests with WAIT from the batch if the client has disconnected. The client may
 // already have retried on a new connection. The backend queues only the latest request of a holder, so the stale
 // request would push the retry out of the queue.
 func (c *conn) dropStaleRequests() {
-	mayWait := slices.ContainsFunc(c.batch, func(call command.Call) bool { return call.MayWait })
+	mayWait := slices.ContainsFunc(c.batch.calls, func(call command.Call) bool { return call.MayWait })
 	if !mayWait || !c.stream.Gone() {
 		return
 	}
-	for i := range c.batch {
-		if c.batch[i].MayWait {
-			c.batch[i].Request = nil
+	for i := range c.batch.calls {
+		if c.batch.calls[i].MayWait {
+			c.batch.calls[i].Request = nil
 		}
 	}
 }
 
-// answer encodes the backend's reply to a call. If the backend has queued a request without ASYNC, answer blocks
-// until the wait has ended.
-func (c *conn) answer(call *command.Call, reply semaphore.Reply) {
-	waiting, queued := reply.Value.(*semaphore.Waiting)
-	if !queued {
+// answer encodes the backend's reply to a call, unless the call now blocks. It then returns the wait.
+func (c *conn) answer(call *command.Call, reply semaphore.Reply) (blocking *session.Wait) {
+	queued, ok := reply.Value.(*semaphore.Waiting)
+	if !ok {
 		c.gatherer.answered++
 		c.writeReply(call, reply)
-		return
+		return nil
 	}
 
-	w := c.session.StartWait(call, waiting)
-
+	w := c.session.StartWait(call, queued)
 	if !call.Async() {
-		c.blockOn(call, w)
-		return
+		return w
 	}
 
 	// The status is WAITING rather than QUEUED, because the Java client Lettuce treats QUEUED as the reply to a
 	// command inside MULTI.
 	limit := call.Request.(semaphore.Acquire).Wait
 	c.out.Value(stream.Status("WAITING " + strconv.FormatInt(limit.Milliseconds(), 10)))
-}
-
-// blockOn blocks the connection until the wait of a call has ended, and sends its reply.
-func (c *conn) blockOn(call *command.Call, w *session.Wait) {
-	c.flush() // earlier replies must not wait for this one
-	c.releaseBuffers()
-
-	reply := c.session.Await(w, c.watch)
-	c.session.SetBlocked(false) // first, so that a client that has its reply is never listed as blocked
-
-	c.writeReply(call, reply)
-	c.flush()
+	return nil
 }

@@ -51,7 +51,7 @@ func TestListingEndsBatch(t *testing.T) {
 func TestAllocationsOfPipelinedAcquire(t *testing.T) {
 	const batches = 200
 	s := New(&instantBackend{}, testConfig())
-	for _, depth := range []int{16, semaphore.MaxBatch} {
+	for _, depth := range []int{16, 32, semaphore.MaxBatch} {
 		pipeline := strings.Repeat(request("SEM.ACQUIRE benchmark HOLDER 0123456789abcdef LEASE 60000"), depth)
 
 		total := testing.AllocsPerRun(1, func() { s.ServeConn(&replayConn{bytes: pipeline, times: batches}) })

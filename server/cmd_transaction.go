@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
@@ -95,21 +96,20 @@ func handleDiscard(c *conn, _ []string) (any, error) {
 // commands with a handler run after that batch, but the replies are in the order of the commands.
 func handleExec(c *conn, _ []string) (any, error) {
 	tx := c.tx
-	c.tx = nil
-	switch {
-	case tx == nil:
+	if tx == nil {
 		return nil, errorf("EXEC without MULTI")
-	case tx.failed:
-		return nil, errExecAborted
 	}
 
-	c.execMemory = 2 * tx.memory // the calls have a second copy of the arguments
-	defer func() { c.execMemory = 0 }()
+	err := c.admitTransaction(tx)
+	c.tx = nil
+	if err != nil {
+		return nil, err
+	}
+	defer func() { c.batch.memory = 0 }()
 
 	// Prepare the commands again, because permissions may have changed since they were queued.
 	calls := make([]command.Call, len(tx.commands))
 	errs := make([]error, len(tx.commands))
-	rows := 0
 	for i, args := range tx.commands {
 		call := &calls[i]
 		errs[i] = c.session.Prepare(call, args, c.mode())
@@ -117,7 +117,6 @@ func handleExec(c *conn, _ []string) (any, error) {
 			call.Request = nil // DoAtomic skips it
 			continue
 		}
-		rows += call.Rows
 
 		// Like Redis's blocking commands, SEM.ACQUIRE does not block inside a transaction.
 		if call.MayWait {
@@ -125,11 +124,9 @@ func handleExec(c *conn, _ []string) (any, error) {
 		}
 	}
 
-	if err := c.enterListings(rows); err != nil {
-		return nil, err
-	}
 	c.chargeBuffers()
 	replies := c.session.DoAtomic(calls)
+	c.batch.memory += memoryOfSlots(replies)
 	c.encodePages(calls, replies)
 
 	// Encode every reply even after a write has failed, so that flush revokes the grants.
@@ -148,4 +145,23 @@ func handleExec(c *conn, _ []string) (any, error) {
 		c.flushIfFull()
 	}
 	return noReply{}, nil
+}
+
+// admitTransaction waits for the gate if the transaction has listings, and finds memory for its calls. Unlike a pipeline, a
+// transaction cannot proceed in small steps, so it fails if there is none.
+func (c *conn) admitTransaction(tx *transaction) error {
+	if tx.failed {
+		return errExecAborted
+	}
+	if err := c.enterListings(tx.rows); err != nil {
+		return err
+	}
+
+	memory := tx.memory + memoryOfCalls(len(tx.commands), tx.bytes)
+	if memory > budget.Allowance && !c.reserve(memory) {
+		c.leaveListings()
+		return errNoMemory
+	}
+	c.batch.memory = memory
+	return nil
 }

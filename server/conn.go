@@ -29,20 +29,18 @@ type conn struct {
 	account *budget.Account // in Server.buffers
 
 	// These fields belong to the connection's goroutine.
-	closing    bool         // the connection closes after the next flush
-	pinned     bool         // the client has logged in, so its slot cannot be evicted
-	tx         *transaction // nil outside MULTI
-	execMemory int          // the memory of the transaction that EXEC is executing, or 0
-	channels   []string     // the channels that the client has subscribed to
+	closing  bool         // the connection closes after the next flush
+	pinned   bool         // the client has logged in, so its slot cannot be evicted
+	tx       *transaction // nil outside MULTI
+	reserved int          // bytes that the budget has granted until the next flush
+	channels []string     // the channels that the client has subscribed to
 
 	// batch holds the pipelined requests that the backend has not seen yet.
 	//
 	// Invariant: the batch is executed before any later command writes a reply, so replies keep the order of
 	// commands.
-	batch         []command.Call
-	batchRequests int // the calls in the batch, other than polls
-	batchBytes    int // the size of the batch's commands on the wire
-	gatherer      gatherer
+	batch    batch
+	gatherer gatherer
 
 	// pages holds the encoded replies to listings, from the backend's answer until they are written.
 	pages     [][]byte
@@ -122,7 +120,10 @@ func (c *conn) execBuffered() {
 		}
 
 		c.dispatch(args)
-		c.flushIfFull()
+		if !c.hasRoom() {
+			c.execBatch()
+			c.flush()
+		}
 	}
 	c.execBatch()
 }
@@ -197,11 +198,6 @@ func (c *conn) whileConnected(operation func(context.Context)) {
 		}
 	}
 	<-done
-}
-
-// releaseBuffers frees the memory that an idle or blocked connection does not need.
-func (c *conn) releaseBuffers() {
-	c.batch = nil
 }
 
 // close closes the connection, and tries not to lose the last reply.

@@ -24,6 +24,7 @@ var (
 
 	errMaxUserClients  = semaphore.Errorf(semaphore.CodeMaxClients, "this user has reached its share of --max-clients")
 	errTooManyListings = semaphore.Errorf(semaphore.CodeBusy, "too many listings are in progress; retry later")
+	errNoMemory        = semaphore.Errorf(semaphore.CodeBusy, "other requests are using --max-buffer-bytes; the transaction was discarded, retry later")
 )
 
 // errorf returns an error with the code ERR.

@@ -6,11 +6,7 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/internal/session"
-	"github.com/semserver/semserver/server/internal/stream"
 )
-
-// maxOutputBytes is the buffered output that triggers a flush during a pipeline.
-const maxOutputBytes = 256 << 10
 
 // unsentGrant is a grant whose reply is still in the write buffer.
 type unsentGrant struct {
@@ -22,6 +18,7 @@ type unsentGrant struct {
 // flush writes the buffered replies, and revokes the grants that cannot reach the client. If the write fails,
 // flush closes the socket.
 func (c *conn) flush() {
+	c.endReservation()
 	if c.out.Len() == 0 {
 		return
 	}
@@ -47,17 +44,6 @@ func (c *conn) flush() {
 
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.server.warnings.Warn("client is not reading its replies; connection closed", "client", c.socket.Address(), "id", c.id)
-	}
-}
-
-// flushIfFull flushes a full buffer, which limits the memory used by a long pipeline.
-func (c *conn) flushIfFull() {
-	limit := maxOutputBytes
-	if !c.session.LoggedIn() {
-		limit = stream.BufferSize / 2 // keep an unauthenticated client within one pooled buffer
-	}
-	if c.out.Len() >= limit {
-		c.flush()
 	}
 }
 
@@ -94,6 +80,5 @@ func (c *conn) revokeUnsent(written int) {
 			c.session.Revoke(u.Grant)
 		}
 	}
-	clear(c.unsent)
-	c.unsent = c.unsent[:0]
+	c.unsent = emptied(c.unsent)
 }

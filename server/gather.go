@@ -102,7 +102,7 @@ func (c *conn) expectRequests() {
 // gather reads more input for the batch if that is worth it, and reports whether it did. Call it when the read buffer
 // has no complete command left.
 func (c *conn) gather() bool {
-	if len(c.batch) == 0 || c.stream.Err() != nil {
+	if len(c.batch.calls) == 0 || c.stream.Err() != nil {
 		return false
 	}
 
@@ -112,7 +112,7 @@ func (c *conn) gather() bool {
 		return true
 	}
 
-	if !c.gatherer.shouldWait(c.batchRequests, time.Now()) {
+	if !c.gatherer.shouldWait(c.batch.requests, time.Now()) {
 		return false
 	}
 	return c.readUntil(c.gatherer.until) == nil // an error that matters comes again at the next read

@@ -103,6 +103,9 @@ func (c *conn) writeGrant(call *command.Call, g *semaphore.Grant, lease time.Dur
 	}
 
 	if g.Revocable() {
+		if c.unsent == nil {
+			c.unsent = make([]unsentGrant, 0, len(c.batch.calls))
+		}
 		c.unsent = append(c.unsent, unsentGrant{Grant: session.NewGrant(call, g), start: start, end: w.Len(), resp3: w.RESP3()})
 	}
 }

@@ -19,6 +19,7 @@ func (c *conn) authenticate(credentials session.Credentials) error {
 			c.closing = true
 			return err
 		}
+		c.flush()
 		c.session.DelayRetry()
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -24,8 +25,10 @@ type Budget struct {
 	warnings  *loglimit.Limiter
 	evictions prometheus.Counter
 
-	// Invariant: used is the sum of the charges of the accounts in charged. It exceeds limit only while a single
-	// account is charged, so a reply of any size can be sent.
+	reserved atomic.Int64 // the sum of the reservations
+
+	// Invariant: used is the sum of the charges of the accounts in charged. After a charge, used and reserved together
+	// exceed limit only if a single account is charged, so a reply of any size can be sent.
 	mu      sync.Mutex
 	used    int
 	charged list.List // of *Account, least recently changed first
@@ -50,12 +53,26 @@ func New(limit int, log *slog.Logger, reg prometheus.Registerer) *Budget {
 // Limit returns the size of the budget in bytes.
 func (b *Budget) Limit() int { return b.limit }
 
-// Used returns the sum of all charges.
+// Used returns the sum of all charges and reservations.
 func (b *Budget) Used() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.used
+	return b.used + int(b.reserved.Load())
 }
+
+// Reserve asks for memory that the caller can do without, and reports whether it may use it. All reservations together get
+// half of the budget, but a lone one can have any size. The caller must Release the bytes before it waits for its client.
+func (b *Budget) Reserve(bytes int) bool {
+	total := int(b.reserved.Add(int64(bytes)))
+	if total > b.limit/2 && total > bytes {
+		b.Release(bytes)
+		return false
+	}
+	return true
+}
+
+// Release returns bytes that Reserve has granted.
+func (b *Budget) Release(bytes int) { b.reserved.Add(-int64(bytes)) }
 
 // Account holds the charge of one client. It is not safe for concurrent use.
 type Account struct {
@@ -109,7 +126,8 @@ func (b *Budget) charge(a *Account, bytes int) (victims []*Account) {
 		return nil
 	}
 
-	for b.used+bytes > b.limit && b.charged.Len() > 0 {
+	room := b.limit - int(b.reserved.Load())
+	for b.used+bytes > room && b.charged.Len() > 0 {
 		victim := b.charged.Front().Value.(*Account)
 		b.removeLocked(victim)
 		victim.evicted = true

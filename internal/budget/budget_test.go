@@ -80,3 +80,23 @@ func TestEvictedClientEvictsNobody(t *testing.T) {
 	evicted.Set(0)
 	f.want(6*mib, "evicted")
 }
+
+func TestReservationsGetHalfAndDisplaceStalledClients(t *testing.T) {
+	const limit = 1 << 20
+	b := New(limit, slog.New(slog.DiscardHandler), nil)
+	evicted := false
+	b.NewAccount("stalled", func() { evicted = true }).Set(limit / 2)
+
+	if !b.Reserve(limit/4) || !b.Reserve(limit/4) || b.Reserve(1) {
+		t.Error("reservations do not get exactly half of the budget")
+	}
+	b.NewAccount("active", func() {}).Set(limit / 4)
+	if !evicted || b.Used() != limit/2+limit/4 {
+		t.Errorf("%d bytes are used, want the stalled client evicted", b.Used())
+	}
+
+	b.Release(limit / 2)
+	if !b.Reserve(2 * limit) {
+		t.Error("a lone reservation was refused")
+	}
+}

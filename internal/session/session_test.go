@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/testing/membackend"
 	"github.com/semserver/semserver/semaphore"
@@ -194,4 +196,27 @@ func TestErrorWithoutACodeIsUncertain(t *testing.T) {
 	if got, want := withCode(io.EOF).Error(), "UNCERTAIN internal error: EOF"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+func TestLongTagsOfOpenWaitsAreLimited(t *testing.T) {
+	inBubble(t, "", func(f *fixture) {
+		f.cfg.Buffers = budget.New(8<<10, f.cfg.Logger, nil)
+		f.run("SEM.ACQUIRE k HOLDER a")
+		s := f.Open(&fakeClient{}, Peer{})
+		defer s.DiscardWaits()
+
+		f.waitAsync(s, "short")
+		if memory := s.WaitMemory(); memory != 0 {
+			f.Errorf("a usual wait counts %d bytes, want none", memory)
+		}
+
+		var last semaphore.Reply
+		for range 10 {
+			last = f.waitAsync(s, strings.Repeat("x", semaphore.MaxName))
+		}
+		if !errors.Is(last.Err, errTooMuchMemory) {
+			f.Errorf("got %+v, want %v", last, errTooMuchMemory)
+		}
+		f.wantUsage(1, 7)
+	})
 }

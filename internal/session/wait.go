@@ -10,7 +10,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-var errTooManyResults = semaphore.Errorf(semaphore.CodeQueueFull, "this connection has too many unfetched results; send SEM.POLL")
+var errTooMuchMemory = semaphore.Errorf(semaphore.CodeQueueFull,
+	"the waits and unfetched results of this connection fill half of --max-buffer-bytes")
 
 // LimitWait disables the wait of a SEM.ACQUIRE if the client may not start another one. The request must still go to the
 // backend, because it needs no wait if a permit is free, or if it is the retry of a holder.
@@ -19,9 +20,9 @@ var errTooManyResults = semaphore.Errorf(semaphore.CodeQueueFull, "this connecti
 func (s *Session) LimitWait(call *command.Call) {
 	cfg := &s.service.cfg
 
-	// The backend no longer counts a wait that has ended, so its limits do not cover these.
-	if s.WaitMemory() >= cfg.Buffers.Limit() {
-		call.DisableWait(errTooManyResults)
+	// The budget never disconnects a client for its own charge, so that needs a limit. Half leaves room for the others.
+	if s.WaitMemory() >= cfg.Buffers.Limit()/2 {
+		call.DisableWait(errTooMuchMemory)
 		return
 	}
 

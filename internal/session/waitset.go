@@ -32,11 +32,23 @@ type Wait struct {
 	ended   time.Time
 }
 
-// memory estimates the size of the wait in bytes.
+// Call returns the SEM.ACQUIRE that waits.
+func (w *Wait) Call() *command.Call { return &w.call }
+
+// memory estimates the bytes that count toward the budget. The backend's limits cover an open wait, unless its texts are
+// longer than usual. They no longer cover one that has ended.
 func (w *Wait) memory() int64 {
-	const structs = 512 // the wait, its request and its reply
+	const (
+		usualText = 256
+		structs   = 512 // the wait, its request and its reply
+	)
+
 	r := w.call.Request.(semaphore.Acquire)
-	return int64(structs + len(w.call.Tag) + len(r.Key) + len(r.Holder) + len(r.Owner) + len(r.Group) + len(r.Label))
+	text := len(w.call.Tag) + len(r.Key) + len(r.Holder) + len(r.Owner) + len(r.Group) + len(r.Label)
+	if w.element != nil {
+		return int64(max(0, text-usualText))
+	}
+	return int64(structs + text)
 }
 
 // leave asks the backend to end the wait, unless the server has already done so. end is w.backend.Cancel, HangUp or
@@ -63,7 +75,7 @@ type waitSet struct {
 	results []*Wait     // ASYNC waits that have ended and are unfetched, in the order in which they ended
 	overdue *time.Timer // calls onOverdue; armed while results is not empty, and nil before the first result
 
-	// bytes is the memory of results. It changes only while mu is held, but can be read without it.
+	// bytes is the sum of Wait.memory in open and results. It changes only while mu is held, but can be read without it.
 	bytes atomic.Int64
 }
 
@@ -71,6 +83,7 @@ type waitSet struct {
 func (s *waitSet) add(w *Wait) {
 	s.mu.Lock()
 	w.element = s.open.PushBack(w)
+	s.bytes.Add(w.memory())
 	s.mu.Unlock()
 
 	w.backend.OnFinish(func(reply semaphore.Reply) {
@@ -83,6 +96,7 @@ func (s *waitSet) add(w *Wait) {
 func (s *waitSet) end(w *Wait, reply semaphore.Reply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.bytes.Add(-w.memory())
 	s.open.Remove(w.element)
 	w.element = nil
 	w.reply = reply

@@ -46,6 +46,7 @@ func TestStalledClientsShareOneBudget(t *testing.T) {
 		"unfinished transaction":     {send: "MULTI\n" + strings.Repeat(request("ECHO", text[:4096]), 25), reads: true},
 		"input behind a wait":        {send: request("SEM.ACQUIRE k WAIT 1000") + strings.Repeat("PING\n", 20_000)},
 		"subscriptions":              {send: "SUBSCRIBE " + strings.Join(channels, "\nSUBSCRIBE ") + "\n", reads: true},
+		"long tags of open waits":    {send: strings.Repeat(request("SEM.ACQUIRE k WAIT 900 ASYNC "+text[:1024]), 100), reads: true},
 		"unfetched results of waits": {send: strings.Repeat(shortWait, 70), reads: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -141,8 +142,49 @@ func TestUnfetchedResultsPreventNewWaits(t *testing.T) {
 			r.fake.endLastWait("k", semaphore.Reply{})
 		}
 
-		c.raw(wait).want("-QUEUEFULL this connection has too many unfetched results; send SEM.POLL\r\n")
+		c.raw(wait).want("-QUEUEFULL the waits and unfetched results of this connection fill half of --max-buffer-bytes\r\n")
 		c.do("SEM.POLL 0")
 		c.raw(wait).want("+WAITING 1\r\n")
 	})
+}
+
+func TestPipelinesShareTheBudgetWhileTheBackendIsSlow(t *testing.T) {
+	const clients = 100
+	inBubble(t, func(t *testing.T, r *testServer) {
+		resume := make(chan struct{})
+		r.fake.before = func() { <-resume }
+		var all []*client
+		for range clients {
+			c := r.pipe(t).noTimeout()
+			all = append(all, c)
+			go c.Conn.Write([]byte(strings.Repeat(" ", 32) + "\n" + strings.Repeat("SEM.RENEW k h\n", semaphore.MaxBatch)))
+		}
+		synctest.Wait()
+
+		inFlight := 0
+		for _, c := range r.allConns() {
+			inFlight += len(c.batch.calls)
+		}
+		if most := (testBudget/2 + clients*(freeBytes+2*callMemory)) / callMemory; inFlight > most {
+			t.Errorf("%d requests wait for the backend, want at most %d", inFlight, most)
+		}
+
+		// A large transaction cannot be split, and a small one needs no reservation.
+		tx := r.pipe(t).noTimeout().send("MULTI").want("+OK\r\n")
+		for range semaphore.MaxBatch {
+			tx.send("SEM.RENEW k h").want("+QUEUED\r\n")
+		}
+		tx.send("EXEC").want("-" + errNoMemory.Error() + "\r\n")
+		tx.raw("MULTI\nPING\nEXEC\n").want("+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n")
+
+		// The pipelines were only slowed down.
+		close(resume)
+		for _, c := range all {
+			c.want(strings.Repeat("-"+semaphore.ErrNoSemaphore.Error()+"\r\n", semaphore.MaxBatch))
+		}
+		synctest.Wait()
+		if used := r.cfg.Buffers.Used(); used != 0 {
+			t.Errorf("%d bytes are still counted", used)
+		}
+	}, withSmallBudget)
 }

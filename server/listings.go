@@ -6,7 +6,6 @@ import (
 
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server/internal/stream"
 )
 
 const (
@@ -17,25 +16,6 @@ const (
 	// listingQueueTimeout is how long a listing waits in the queue.
 	listingQueueTimeout = time.Second
 )
-
-// chargeBuffers reports the memory of the connection to Config.Buffers, which may disconnect other clients to make
-// room. Call it after that memory has changed, and before the connection blocks.
-func (c *conn) chargeBuffers() {
-	bytes := c.stream.Memory() + c.session.WaitMemory()
-	if c.batchBytes > stream.BufferSize { // a batch that came in one pooled buffer is free, like that buffer
-		bytes += c.batchBytes
-	}
-	for _, page := range c.pages {
-		bytes += cap(page)
-	}
-	for _, channel := range c.channels {
-		bytes += len(channel)
-	}
-	if c.tx != nil {
-		bytes += c.tx.memory
-	}
-	c.account.Set(bytes + c.execMemory)
-}
 
 // enterListings waits until a listing with this many rows may run. If it returns nil, the caller must call leaveListings,
 // and must not wait for the client until then.
@@ -63,12 +43,16 @@ func (c *conn) enterListings(rows int) error {
 
 // leaveListings charges the encoded listing to the budget, and only then lets the next one begin.
 func (c *conn) leaveListings() {
+	if c.leaveGate == nil {
+		return
+	}
 	c.chargeBuffers()
 	c.leaveGate()
 	c.leaveGate = nil
 }
 
-// encodePages encodes the replies to the listings among calls into c.pages, and leaves the gate. replies is the result of Session.Do.
+// encodePages encodes the replies to the listings among calls into c.pages, and leaves the gate. replies is the result of
+// Session.Do.
 //
 // The pages cannot go into the write buffer yet, because the replies before them may have to wait for the client.
 func (c *conn) encodePages(calls []command.Call, replies []semaphore.Reply) {
@@ -84,13 +68,10 @@ func (c *conn) encodePages(calls []command.Call, replies []semaphore.Reply) {
 		}
 
 		c.pages = append(c.pages, c.out.Aside(func() { c.encodeReply(call, *reply) }))
-
 		reply.Value = nil // frees the rows
 	}
 
-	if c.leaveGate != nil {
-		c.leaveListings()
-	}
+	c.leaveListings()
 }
 
 // writePage moves the oldest of c.pages to the write buffer.
