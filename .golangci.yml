@@ -85,6 +85,16 @@ linters:
           files: ["${config-path}/server/**", "!$test"]
           deny:
             - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "only cmd/semserver connects the two ports" }
+        httpapi:
+          files: ["${config-path}/internal/httpapi/**", "!$test"]
+          deny:
+            - { pkg: "github.com/semserver/semserver/server", desc: "only cmd/semserver connects the two ports" }
+        requests: # the layer below the ports
+          files: ["${config-path}/internal/session/**", "${config-path}/internal/command/**", "!$test"]
+          deny:
+            - { pkg: "net", desc: "know a connection only as a session.Client" }
+            - { pkg: "github.com/semserver/semserver/internal/socket", desc: "know a connection only as a session.Client" }
+            - { pkg: "github.com/semserver/semserver/internal/limit", desc: "each port shares its own connections" }
         shared: # backends and clients import these packages too
           files: ["${config-path}/internal/**", "!${config-path}/internal/httpapi/**", "!${config-path}/internal/testing/**", "!$test"]
           deny:

@@ -1,18 +1,22 @@
-// Package server serves a [semaphore.Backend] over the Redis protocol (RESP2 and RESP3). It handles
-// connections, authentication and encoding. The backend makes all decisions about semaphores.
+// Package server serves a [semaphore.Backend] over the Redis protocol (RESP2 and RESP3). The backend makes all decisions
+// about semaphores. This package accepts connections, pipelines their commands and encodes the replies. It builds on five
+// packages, which know nothing of it:
+//
+//	socket   one connection, with or without TLS
+//	stream   commands from a socket, and replies to it
+//	command  from words to a checked request
+//	session  a client's login, requests and waits; the HTTP port uses it too
+//	limit    shares of the connections and listings
 //
 // # Path of a SEM.ACQUIRE
 //
 // Each connection has one goroutine, which goes through these files:
 //
-//	server.go    accept the connection
+//	server.go    accept the connection, and register it (registry.go)
 //	conn.go      loop: read input, execute commands, flush replies
-//	reader.go    split the input into commands
-//	dispatch.go  look the command up and authorize it
-//	parse.go     turn the arguments into a semaphore.Request
-//	batch.go     pass pipelined requests to the backend in one call
-//	gather.go    before that, wait briefly for the other threads that share the connection
-//	wait.go      if the request was queued, block until it is granted
+//	dispatch.go  let the session prepare the command
+//	gather.go    wait briefly for the other threads that share the connection
+//	batch.go     pass pipelined requests to the backend in one call, and block if one is queued
 //	poll.go      or, with ASYNC, keep serving commands, and return the result to a later SEM.POLL
 //	reply.go     encode the reply
 //	flush.go     write it, or revoke the grant if the client is gone
@@ -20,42 +24,18 @@
 // Commands that do not use the backend have a handler in one of the cmd_*.go files. Of Redis's own commands, the
 // server implements those that client libraries and redis-cli send, with Redis's error texts.
 //
-// The HTTP API takes the same path from dispatch.go to wait.go, through a [Session].
+// # Invariants of a connection
 //
-// # Waits
+// The files above call each other, because together they keep these rules:
 //
-// A wait is a SEM.ACQUIRE that the backend has queued. Blocking waits, ASYNC waits and HTTP long polls share one
-// mechanism. Each connection has a set of waits (waitset.go). The backend ends a wait with a callback, which stores
-// the reply and wakes the connection's goroutine (waker.go). That goroutine is usually blocked in a read from the
-// socket, so the wake-up interrupts it by moving the read deadline into the past. A wait therefore needs no
-// goroutine of its own, and the read notices a disconnect at once.
-//
-// # Disconnects
-//
-// A grant is the reply that gives permits to a client. If that client has disconnected, nobody releases the permits,
-// and they are lost until their lease expires. So the server watches the socket while a request waits, and checks it
-// again before it writes a grant (disconnect.go). If no part of a grant was written, the server revokes the grant,
-// which frees its permits.
-//
-// A replay or a reissue (FRESH) is never revoked. The holder had those permits before the request, so another
-// connection may be using them.
-//
-// # Templates
-//
-// The parser attaches the first template that matches the key to each SEM.ACQUIRE (templates.go). The backend uses it only
-// if the request creates the semaphore. The template travels with the request, so the backend needs no configuration.
-//
-// # Memory
-//
-// Limits are checked before memory is allocated (limits.go). Idle and blocked connections hold no buffers.
-//
-// Those limits apply to one connection. Whatever a connection holds beyond its two pooled buffers also counts toward a
-// budget for the whole process, which disconnects stalled clients (buffers.go). If there are several users, each gets
-// only a share of the connections and the waits (shares.go).
+//   - Replies have the order of the commands. So the batch is executed before anything else writes a reply.
+//   - Each revocable grant is either written, at least in part, or revoked. flush finds it by its offset in the write buffer.
+//   - A command's arguments point into the read buffer. They end with any call that can read, which includes Stream.Gone.
+//   - Before a connection waits for its client, it leaves the gate (listings.go), flushes, and charges what it still holds
+//     to the budget (memory.go).
 //
 // # Adding a command
 //
-// To add a command, add an entry to the table in its cmd_*.go file. The command's arity, options, help text, ACL
-// categories and reference documentation are derived from that entry. A command that the backend executes also needs
-// a parser in parse.go. Then add a transcript to testdata, and run "go test -run TestReference -update".
+// Add an entry to the table in its cmd_*.go file, or to package command if the backend executes it. Then add a transcript to
+// testdata, and run "make generate".
 package server
