@@ -87,7 +87,7 @@ func TestReservationsGetHalfAndDisplaceStalledClients(t *testing.T) {
 	evicted := false
 	b.NewAccount("stalled", func() { evicted = true }).Set(limit / 2)
 
-	if !b.Reserve(limit/4) || !b.Reserve(limit/4) || b.Reserve(1) {
+	if !b.Reserve(1) || !b.Reserve(limit/2-1) || b.Reserve(2) {
 		t.Error("reservations do not get exactly half of the budget")
 	}
 	b.NewAccount("active", func() {}).Set(limit / 4)
