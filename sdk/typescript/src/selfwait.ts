@@ -13,30 +13,23 @@ export interface Block {
   limit: number;
 }
 
-interface TrackedBlock extends Block {
-  /** Its stack says where the block is. */
-  place: Error;
-}
-
 /**
- * A block is tracked only if this many like it exhaust the semaphore. Tracking adds almost half to the processor time of
- * an acquire, and before Node.js 24, an AsyncLocalStorage that is in use slows every promise of the process.
+ * A block is tracked only if this many like it exhaust the semaphore. Before Node.js 24, an AsyncLocalStorage that is in
+ * use slows every promise of the process.
  */
 const MAX_DEPTH = 4;
 
 /** The blocks that enclose the current code. Some may have ended since. */
-const enclosing = new AsyncLocalStorage<readonly TrackedBlock[]>();
+const enclosing = new AsyncLocalStorage<readonly Block[]>();
 
-function heldBlocks(): TrackedBlock[] {
+function heldBlocks(): Block[] {
   return (enclosing.getStore() ?? []).filter(({ permit }) => permit.granted && permit.remainingMs > 0);
 }
 
 /** Runs the work of a block. */
 export function runInBlock<T>(block: Block, work: () => T): T {
   if (block.permits * MAX_DEPTH < block.limit) return work();
-
-  const place = new Error("it has acquired them here");
-  return enclosing.run([...heldBlocks(), { ...block, place }], work);
+  return enclosing.run([...heldBlocks(), block], work);
 }
 
 /** Warns, once for each place, if the enclosing blocks leave no room for a request that may wait. */
@@ -49,7 +42,8 @@ export function warnIfSelfWait(context: Context, name: string, options: AcquireO
     needed += block.permits;
     if (needed <= block.limit) continue;
 
-    const places = `${new Error("it waits here").stack}\n${block.place.stack}`;
+    // The stack follows the awaits, so it leads through the enclosing block too.
+    const places = String(new Error("it waits here").stack);
     if (!context.warned.has(places)) warn(`a task waits for permits of "${name}" that it holds itself\n${places}`);
     context.warned.add(places);
     return;
