@@ -161,6 +161,7 @@ func (c *conn) watch() (connected bool) {
 
 // beforeRead charges the connection's memory, because a read can block.
 func (c *conn) beforeRead() {
+	c.stream.Shrink()
 	c.chargeBuffers()
 
 	// A read returns at once while the client keeps sending, so hundreds of large requests would each run to their end

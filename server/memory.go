@@ -53,7 +53,7 @@ func (c *conn) reserve(bytes int) bool {
 	if missing <= 0 {
 		return true
 	}
-	if !c.session.LoggedIn() || !c.server.buffers.Reserve(missing+reserveStep) {
+	if !c.session.LoggedIn() || !c.server.buffers.Reserve(missing+reserveStep, c.reserved) {
 		return false
 	}
 	c.reserved += missing + reserveStep
@@ -88,7 +88,7 @@ func (c *conn) chargeBuffers() {
 	if c.tx != nil {
 		bytes += c.tx.memory
 	}
-	c.account.Set(bytes - c.reserved)
+	c.account.Set(bytes - c.reserved) // the budget counts the reserved part already
 }
 
 // emptied returns an empty slice. It reuses the array only if that is small, because an idle connection is not charged for it.

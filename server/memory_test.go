@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -185,6 +186,29 @@ func TestPipelinesShareTheBudgetWhileTheBackendIsSlow(t *testing.T) {
 		synctest.Wait()
 		if used := r.cfg.Buffers.Used(); used != 0 {
 			t.Errorf("%d bytes are still counted", used)
+		}
+	}, withSmallBudget)
+}
+
+func TestSilentClientIsNotChargedForItsLastCommand(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		r.pipe(t).do("ECHO", strings.Repeat("x", 100<<10))
+		synctest.Wait()
+
+		if used := r.cfg.Buffers.Used(); used != 0 {
+			t.Errorf("%d bytes are charged", used)
+		}
+	}, withSmallBudget)
+}
+
+func TestOwnReservationIsNoObstacle(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		c := r.admit(socket.New(&replayConn{}, nil))
+		defer r.unregister(c)
+		defer c.endReservation()
+
+		if !c.reserve(testBudget/4) || !c.reserve(testBudget) {
+			t.Error("a connection was refused memory because of its own reservation")
 		}
 	}, withSmallBudget)
 }

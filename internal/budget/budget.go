@@ -28,7 +28,7 @@ type Budget struct {
 	reserved atomic.Int64 // the sum of the reservations
 
 	// Invariant: used is the sum of the charges of the accounts in charged. After a charge, used and reserved together
-	// exceed limit only if a single account is charged, so a reply of any size can be sent.
+	// exceed limit only because of a single account or reservation, so a request or reply can have any size.
 	mu      sync.Mutex
 	used    int
 	charged list.List // of *Account, least recently changed first
@@ -60,11 +60,13 @@ func (b *Budget) Used() int {
 	return b.used + int(b.reserved.Load())
 }
 
-// Reserve asks for memory that the caller can do without, and reports whether it may use it. All reservations together get
-// half of the budget, but a lone one can have any size. The caller must Release the bytes before it waits for its client.
-func (b *Budget) Reserve(bytes int) bool {
+// Reserve asks for memory that the caller can do without, and reports whether it may use it. held is what the caller has
+// reserved already. All callers together get half of the budget, but a lone one gets any amount. The caller must Release
+// the bytes before it waits for its client for more than milliseconds.
+func (b *Budget) Reserve(bytes, held int) bool {
 	total := int(b.reserved.Add(int64(bytes)))
-	if total > b.limit/2 && total > bytes {
+	alone := total == bytes+held
+	if total > b.limit/2 && !alone {
 		b.Release(bytes)
 		return false
 	}
@@ -126,7 +128,7 @@ func (b *Budget) charge(a *Account, bytes int) (victims []*Account) {
 		return nil
 	}
 
-	room := b.limit - int(b.reserved.Load())
+	room := b.limit - min(int(b.reserved.Load()), b.limit/2)
 	for b.used+bytes > room && b.charged.Len() > 0 {
 		victim := b.charged.Front().Value.(*Account)
 		b.removeLocked(victim)

@@ -87,7 +87,7 @@ func TestReservationsGetHalfAndDisplaceStalledClients(t *testing.T) {
 	evicted := false
 	b.NewAccount("stalled", func() { evicted = true }).Set(limit / 2)
 
-	if !b.Reserve(1) || !b.Reserve(limit/2-1) || b.Reserve(2) {
+	if !b.Reserve(1, 0) || !b.Reserve(limit/2-1, 0) || b.Reserve(2, 0) {
 		t.Error("reservations do not get exactly half of the budget")
 	}
 	b.NewAccount("active", func() {}).Set(limit / 4)
@@ -96,7 +96,7 @@ func TestReservationsGetHalfAndDisplaceStalledClients(t *testing.T) {
 	}
 
 	b.Release(limit / 2)
-	if !b.Reserve(2 * limit) {
+	if !b.Reserve(2*limit, 0) {
 		t.Error("a lone reservation was refused")
 	}
 }

@@ -68,7 +68,7 @@ func New(sock *socket.Conn, port *Port) *Stream {
 //
 // A client that is not logged in has stricter limits, and must log in within Port.RequestTimeout.
 func (s *Stream) Next(loggedIn bool) ([][]byte, error) {
-	// That time starts only when the client loses its login. Otherwise it could stay forever by repeating RESET.
+	// The time to log in starts only when the client loses its login. Otherwise it could stay forever by repeating RESET.
 	if !loggedIn && !s.in.unauthenticated {
 		s.loggedOutAt = time.Now()
 	}
@@ -116,8 +116,15 @@ func (s *Stream) Deadline() time.Time {
 	return time.Time{}
 }
 
+// Shrink frees a read buffer that has grown, unless it still holds input. Call it before Memory and a blocking read.
+func (s *Stream) Shrink() { s.in.shrink() }
+
+// HasUnseenInput reports whether ReadAvailable or Gone has added input since Next last returned nil.
+func (s *Stream) HasUnseenInput() bool { return s.unseen }
+
 // Read blocks until the read buffer has new input, or until a wake-up, for which it returns false. At the deadline, which
-// may be zero, it returns [os.ErrDeadlineExceeded]. Any other error is final.
+// may be zero, it returns [os.ErrDeadlineExceeded]. Any other error is final. An idle stream returns its
+// buffer to the pool meanwhile.
 func (s *Stream) Read(deadline time.Time) (gotInput bool, err error) {
 	if s.unseen {
 		s.unseen = false
@@ -129,7 +136,6 @@ func (s *Stream) Read(deadline time.Time) (gotInput bool, err error) {
 
 	// A client that stays silent for a while between commands will probably be idle for a long time. Release its buffer
 	// before waiting any longer.
-	s.in.shrink()
 	if s.in.buf != nil && s.in.empty() {
 		releaseAt := socket.CoarseDeadline(s.readDeadline, time.Now(), releaseBufferAfter)
 		if deadline.IsZero() || releaseAt.Before(deadline) {
@@ -198,7 +204,8 @@ func (s *Stream) recordRead(n int, err error) {
 }
 
 // Watch takes the place of Read while a command blocks. It buffers input for later, only to notice a disconnect at once.
-// It returns after some input, a wake-up or a short time, and reports whether the client is still connected.
+// It returns after some input or a wake-up, and with a full buffer after pollInterval. It reports whether the client is
+// still connected. An empty buffer goes back to the pool.
 func (s *Stream) Watch() (connected bool) {
 	if s.Err() != nil {
 		return false
