@@ -140,7 +140,8 @@ func (c *conn) readUntil(deadline time.Time) error {
 
 // read is [stream.Stream.Read], but it also fails at shutdown, and if the client has lost its login.
 func (c *conn) read(deadline time.Time) (gotInput bool, err error) {
-	if c.server.shuttingDown() { // a later shutdown wakes the stream
+	// Commands that have been received are still executed. A later shutdown wakes the stream.
+	if c.server.shuttingDown() && !c.stream.HasUnseenInput() {
 		return false, semaphore.ErrShutdown
 	}
 

@@ -35,6 +35,7 @@ func (c *conn) flush() {
 	}
 
 	c.chargeBuffers()
+	couldWrite := c.stream.CanWrite()
 	written, err := c.stream.Flush()
 	if err != nil {
 		c.session.HangUp()
@@ -42,7 +43,7 @@ func (c *conn) flush() {
 	c.revokeUnsent(written)
 	c.chargeBuffers()
 
-	if errors.Is(err, os.ErrDeadlineExceeded) {
+	if couldWrite && errors.Is(err, os.ErrDeadlineExceeded) {
 		c.server.warnings.Warn("client is not reading its replies; connection closed", "client", c.socket.Address(), "id", c.id)
 	}
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"io"
+	"sync"
 	"testing"
 )
 
@@ -21,4 +22,25 @@ func TestShutdownWithUnreadInputSendsNoReset(t *testing.T) {
 	if got, err := io.ReadAll(c); string(got) != "+OK\r\n" || err != nil {
 		t.Errorf("got %q and error %v, want OK and a clean close", got, err)
 	}
+}
+
+// The check for a disconnect before a grant reads the input of a TLS client.
+func TestShutdownExecutesTheCommandsThatItHasRead(t *testing.T) {
+	r := startTLS(t)
+	c := r.dial(t)
+	c.send("SEM.CREATE k 1").want("+OK\r\n")
+	executing := make(chan struct{})
+	r.fake.before = sync.OnceFunc(func() {
+		close(executing)
+		<-r.running.Done()
+	})
+
+	c.send("SEM.ACQUIRE k HOLDER a")
+	<-executing
+	c.send("SEM.RELEASE k a")
+	if err := r.Shutdown(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	c.want(grantOf("a", 1) + ":1\r\n")
 }

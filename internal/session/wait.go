@@ -206,18 +206,19 @@ func (s *Session) DiscardWaits() {
 
 	// Let all waits end before revoking any grant. Otherwise the backend could give the freed permits to one of this
 	// session's remaining waits.
+	var ended []*Wait
 	for {
-		open, _ := s.waits.count()
-		if open == 0 {
+		fetched, left := s.waits.fetch(math.MaxInt)
+		ended = append(ended, fetched...)
+		if left == 0 {
 			break
 		}
 		<-s.woken
 	}
 
-	results, _ := s.Results(math.MaxInt)
-	for _, result := range results {
-		if granted, ok := result.Reply.Value.(*semaphore.Grant); ok {
-			s.Revoke(NewGrant(result.Call, granted))
+	for _, w := range ended {
+		if granted, ok := s.finishWait(w).Value.(*semaphore.Grant); ok {
+			s.Revoke(NewGrant(&w.call, granted))
 		}
 	}
 }

@@ -21,14 +21,14 @@ const (
 // goroutine that serves the connection. Without a write timeout, one Read may also run beside them, as net/http needs.
 type Conn struct {
 	// These fields never change.
-	raw           net.Conn  // as accepted
-	sys           *syscalls // on raw; nil if raw has no file descriptor
-	ip            net.IP    // the client's; nil unless the network is TCP
-	hasClientCert bool
+	raw net.Conn  // as accepted
+	sys *syscalls // on raw; nil if raw has no file descriptor
+	ip  net.IP    // the client's; nil unless the network is TCP
 
 	// These fields change only if Handshake finds that the client does not use TLS.
-	stream io.ReadWriteCloser // raw, or TLS on top of it
-	tls    *tlsLayer          // nil without TLS
+	stream        io.ReadWriteCloser // raw, or TLS on top of it
+	tls           *tlsLayer          // nil without TLS
+	hasClientCert bool
 
 	writeTimeout  time.Duration // 0 for none
 	writeDeadline time.Time     // as extendWriteDeadline has set it

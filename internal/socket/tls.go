@@ -60,6 +60,7 @@ func (c *Conn) Handshake(ctx context.Context) error {
 
 	if errors.Is(err, ErrPlaintext) {
 		c.tls = nil
+		c.hasClientCert = false
 		c.stream = &rewound{Conn: c.raw, unread: layer.plaintext}
 	}
 	layer.established = err == nil
