@@ -28,7 +28,7 @@ func transactionCommands() []*command.Spec {
 
 // transaction holds the commands between MULTI and EXEC.
 type transaction struct {
-	commands [][][]byte // each as the reader returned it
+	commands [][][]byte // each as Stream.Next returned it
 	bytes    int        // total size of all arguments
 	memory   int        // size of commands, for the budget
 	rows     int        // how many rows the listings may return

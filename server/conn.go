@@ -30,7 +30,7 @@ type conn struct {
 
 	// These fields belong to the connection's goroutine.
 	closing  bool         // the connection closes after the next flush
-	pinned   bool         // the client has logged in, so its slot cannot be evicted
+	pinned   bool         // the client has logged in at least once, so its slot cannot be evicted
 	tx       *transaction // nil outside MULTI
 	reserved int          // bytes that the budget has granted until the next flush
 	channels []string     // the channels that the client has subscribed to

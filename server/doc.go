@@ -1,5 +1,5 @@
 // Package server serves a [semaphore.Backend] over the Redis protocol (RESP2 and RESP3). The backend makes all decisions
-// about semaphores. This package accepts connections, pipelines their commands and encodes the replies. It builds on five
+// about semaphores. This package accepts connections, pipelines their commands and encodes the replies. It builds on six
 // packages, which know nothing of it:
 //
 //	socket   one connection, with or without TLS
@@ -7,6 +7,7 @@
 //	command  from words to a checked request
 //	session  a client's login, requests and waits; the HTTP port uses it too
 //	limit    shares of the connections and listings
+//	budget   the memory of all clients
 //
 // # Path of a SEM.ACQUIRE
 //
@@ -30,9 +31,10 @@
 //
 //   - Replies have the order of the commands. So the batch is executed before anything else writes a reply.
 //   - Each revocable grant is either written, at least in part, or revoked. flush finds it by its offset in the write buffer.
-//   - A command's arguments point into the read buffer. They end with any call that can read, which includes Stream.Gone.
+//   - A command's arguments point into the read buffer. They are invalid after any call that can read, including
+//     Stream.Gone and flush.
 //   - Before a connection waits for its client, it leaves the gate (listings.go), flushes, and charges what it still holds
-//     to the budget (memory.go).
+//     to the budget (memory.go). Only gather's delay of at most 2 ms is exempt.
 //
 // # Adding a command
 //

@@ -14,9 +14,8 @@
 //
 // A client that stays within [Allowance] is not counted and never disconnected, so renewals always get through.
 //
-// Disconnecting helps only against a client that the server is waiting for. A pipeline that waits for the backend keeps its
-// memory whatever happens to its socket. So such work asks first ([Budget.Reserve]), and goes on in small steps if the answer
-// is no. The rest of the pipeline then stays in the kernel's buffers, and TCP slows its sender down.
+// Closing a socket frees nothing that is waiting for the backend. So a pipeline asks before it grows ([Budget.Reserve]), and
+// goes on in small steps if the answer is no. Its rest then stays in the kernel's buffers, and TCP slows its sender down.
 //
 // The budget learns the size of a reply only once it is encoded. So the caller must also limit how many large replies it
 // builds at once, and charge each one before it lets the next begin.

@@ -8,7 +8,7 @@
 //	err = command.AuthorizeCall(user, &call)
 //
 // A [Spec] has one usage string, such as "key holder [TOKEN token]". The command's arity, options, help text, ACL
-// Categories and reference documentation are derived from it (usage.go).
+// categories and reference documentation are derived from it (usage.go).
 //
 // To add a command that the backend executes, add its entry to backend.go and its parser to parse.go. Package server has
 // the entries of all other commands, with their handlers.

@@ -12,8 +12,8 @@ func ArityError(command string) error {
 	return errorf("wrong number of arguments for '%s' command", command)
 }
 
-// UnknownError is the error for a command that does not exist. It starts with Redis's wording, which client libraries match on. The rest is for a user who takes
-// this server for Redis.
+// UnknownError is the error for a command that does not exist. It starts with Redis's wording, which client libraries
+// match on. The rest is for a user who takes this server for Redis.
 func UnknownError(args [][]byte) error {
 	quoted := ""
 	for _, arg := range args[1:] {

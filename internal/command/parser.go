@@ -36,7 +36,7 @@ type Parser struct {
 	err    error    // the first error
 }
 
-// NewParser returns a parser for a client without a name. The parsers of a server share the arguments.
+// NewParser returns a parser for a client without a name. All parsers of a server share bounds and templates.
 func NewParser(bounds *Bounds, templates *Templates) Parser {
 	return Parser{bounds: bounds, templates: templates}
 }

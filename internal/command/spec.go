@@ -10,7 +10,7 @@ import (
 // Spec describes a command. It must not be changed once it is in a [Table].
 type Spec struct {
 	Name    string // lower case
-	Usage   string // Syntax of the arguments; see parseUsage
+	Usage   string // syntax of the arguments; see parseUsage
 	Summary string
 	Reply   string // Markdown for the reference
 	Flags   Flags

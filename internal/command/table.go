@@ -8,7 +8,7 @@ import (
 )
 
 // PermissionProfile allows a user to read the server's profiles over HTTP. It belongs to no command, and has the ACL
-// Categories of an administrative one.
+// categories of an administrative one.
 const PermissionProfile = "pprof"
 
 // Group is a set of related commands. Its name is as in Redis's documentation.

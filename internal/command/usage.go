@@ -33,62 +33,62 @@ func (u *usageWords) next() string {
 }
 
 // sequence parses arguments up to the next "]" or "|".
-func (u *usageWords) sequence() (specs []Arg) {
+func (u *usageWords) sequence() (args []Arg) {
 	for u.peek() != "]" && u.peek() != "|" {
 		word := u.next()
 		switch {
 		case word == "[":
-			specs = append(specs, u.optional())
+			args = append(args, u.optional())
 		case isValue(word):
-			specs = append(specs, valueSpec("", word))
+			args = append(args, valueArg("", word))
 		case isValue(u.peek()):
-			specs = append(specs, valueSpec(word, u.next()))
+			args = append(args, valueArg(word, u.next()))
 		default:
-			specs = append(specs, Arg{Name: strings.ToLower(word), Kind: "pure-token", Keyword: word})
+			args = append(args, Arg{Name: strings.ToLower(word), Kind: "pure-token", Keyword: word})
 		}
 	}
-	return specs
+	return args
 }
 
 // optional parses alternatives and the closing bracket.
 func (u *usageWords) optional() Arg {
-	choices := []Arg{groupSpec("block", u.sequence())}
+	choices := []Arg{groupArg("block", u.sequence())}
 	for u.next() == "|" {
-		choices = append(choices, groupSpec("block", u.sequence()))
+		choices = append(choices, groupArg("block", u.sequence()))
 	}
-	spec := groupSpec("oneof", choices)
-	spec.Optional = true
-	return spec
+	arg := groupArg("oneof", choices)
+	arg.Optional = true
+	return arg
 }
 
 // isValue reports whether a word of a usage line is a placeholder for a value, rather than a keyword or punctuation.
 func isValue(word string) bool { return word != strings.ToUpper(word) }
 
-// groupSpec combines children into a spec of the given kind, "block" or "oneof". A single child is returned as it
+// groupArg combines children into an argument of the given kind, "block" or "oneof". A single child is returned as it
 // is.
-func groupSpec(kind string, children []Arg) Arg {
+func groupArg(kind string, children []Arg) Arg {
 	if len(children) == 1 {
 		return children[0]
 	}
 	return Arg{Name: children[0].Name, Kind: kind, Children: children}
 }
 
-// valueSpec describes a value, whose type follows from its name. keyword may be empty.
-func valueSpec(keyword, word string) Arg {
-	spec := Arg{Kind: "string", Keyword: keyword}
-	spec.Name, spec.Multiple = strings.CutSuffix(word, "...")
-	switch spec.Name {
+// valueArg describes a value, whose type follows from its name. keyword may be empty.
+func valueArg(keyword, word string) Arg {
+	arg := Arg{Kind: "string", Keyword: keyword}
+	arg.Name, arg.Multiple = strings.CutSuffix(word, "...")
+	switch arg.Name {
 	case "key", "pattern":
-		spec.Kind = spec.Name
+		arg.Kind = arg.Name
 	case "ms", "n", "capacity", "cursor", "index", "protover", "token", "client-id":
-		spec.Kind = "integer"
+		arg.Kind = "integer"
 	}
-	return spec
+	return arg
 }
 
-// keywords returns the keywords of specs and their children.
-func keywords(specs []Arg) (all []string) {
-	for _, s := range specs {
+// keywords returns the keywords of args and their children.
+func keywords(args []Arg) (all []string) {
+	for _, s := range args {
 		if s.Keyword != "" {
 			all = append(all, s.Keyword)
 		}

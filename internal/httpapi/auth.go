@@ -25,7 +25,7 @@ func (s *Server) admit(r *http.Request) (*session.Runner, error) {
 	return s.login(r)
 }
 
-// login authenticates a request. It keeps no state, so reloaded users apply to the next request.
+// login authenticates a request. It checks the credentials every time, so reloaded users apply to the next request.
 func (s *Server) login(r *http.Request) (*session.Runner, error) {
 	// Metrics need no TLS, but a password does. If it worked without, nobody would notice that it travels in the clear.
 	// The password is not checked, so this port is no way around --tls-client-ca for guessing either.

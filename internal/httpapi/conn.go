@@ -45,10 +45,10 @@ type conn struct {
 
 	log     *slog.Logger
 	account *budget.Account // holds the bytes of the current request or response; only the handler uses it
-	slot    *limit.Slot
-	user    string // of the last request with a login
+	slot    *limit.Slot     // never nil; see newConns
+	user    string          // of the last request with a login
 
-	keepAtShutdown func() bool // call it once the connection has a request
+	keepAtShutdown func() bool // cancels the abort at shutdown; call it once there is a request
 
 	// Only Read changes these fields.
 	lines       int  // complete lines since the last empty one

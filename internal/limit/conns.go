@@ -10,7 +10,7 @@ import (
 type ConnsConfig struct {
 	// Max limits the connections, and MaxPinned the pinned ones among them.
 	Max, MaxPinned int
-	// Grace is how long a new connection is safe from eviction.
+	// Grace is how long a new connection is safe from eviction, unless it is used before.
 	Grace time.Duration
 	// OnEvict, if set, is called for each eviction. It must not block.
 	OnEvict func()
@@ -20,7 +20,7 @@ type ConnsConfig struct {
 //
 // At the limit, the greediest client pays. Conns takes the user with the most evictable connections, then that user's
 // address with the most, and evicts its least recently used connection. All connections without a login count as one
-// user. So a flood of them cannot push out those who have logged in, and users cannot lock out health probes.
+// user. So a flood of them evicts only its own once it outnumbers each user's, and users cannot lock out health probes.
 //
 // A connection that must not be lost, such as one with a long poll, can be pinned. It is then never evicted.
 type Conns struct {
@@ -29,7 +29,7 @@ type Conns struct {
 	// Invariant: open.total <= cfg.Max, and pinned.total <= cfg.MaxPinned.
 	// Invariant: each open slot is in exactly one of young, evictable and pinned.
 	mu        sync.Mutex
-	open      tally     // counts every slot without its user
+	open      tally     // counts all slots by address; the user is always empty
 	young     list.List // of *Slot, oldest first; evictLocked moves those whose grace has ended to evictable
 	evictable ranking
 	pinned    tally

@@ -31,7 +31,7 @@ type queue struct {
 func NewGate(width int) *Gate { return &Gate{width: int64(width), queues: map[any]*queue{}} }
 
 // Enter waits until there is room for work of this size, which must not exceed the gate's width. It reports false if ctx
-// ends first. Otherwise the caller must call leave, and must not wait for its client until then.
+// ends first. Otherwise the caller must call leave. If others wait for this gate, it should not wait for its client meanwhile.
 func (g *Gate) Enter(ctx context.Context, client Client, size int) (leave func(), ok bool) {
 	return g.pass(client, size, func(q *queue) bool { return q.room.Acquire(ctx, int64(size)) == nil })
 }

@@ -27,7 +27,7 @@ type Credentials struct{ User, Password string }
 // Login records how a client has authenticated, so that it can be checked again when the users are reloaded.
 type Login struct {
 	user     string
-	valid    bool              // false until a client of a server with passwords has sent one
+	valid    bool              // the client has sent a valid password, or needs none
 	password *acl.PasswordHash // nil if the client has sent none
 }
 

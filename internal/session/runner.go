@@ -18,7 +18,7 @@ type Runner struct {
 }
 
 // Login makes the checks of a new connection and of its AUTH in one step. Without credentials, the client is the default
-// user. The runner does not call client.Wake for its own sake, so that may do nothing.
+// user. client.Wake may do nothing, because a runner sleeps on the session's own channel.
 func (s *Service) Login(client Client, peer Peer, credentials *Credentials) (*Runner, error) {
 	session := s.Open(client, peer)
 	err := session.logIn(credentials)

@@ -140,7 +140,7 @@ func (s *Session) ExpectsResult() bool {
 	return open > 0 && results == 0
 }
 
-// WaitMemory returns the bytes of the session's waits that the backend's quota does not cover. The port must charge them
+// WaitMemory returns the bytes of unfetched results, and of unusually long texts in open waits. The port must charge them
 // to the budget.
 func (s *Session) WaitMemory() int { return int(s.waits.bytes.Load()) }
 

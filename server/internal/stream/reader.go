@@ -41,7 +41,7 @@ type reader struct {
 	pool            *bufferPool
 	unauthenticated bool // the client has not logged in, so stricter limits apply
 
-	// Invariant: start <= pos <= len(buf). The bytes before start have been executed, and fill may drop them.
+	// Invariant: start <= pos <= len(buf). The bytes before start have been returned, and fill may drop them.
 	buf     []byte // nil while the connection is idle
 	start   int    // offset of the current command
 	pos     int    // offset at which parsing resumes

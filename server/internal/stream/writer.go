@@ -28,7 +28,8 @@ type (
 // OK is the reply of a command that has nothing else to say.
 const OK = Status("OK")
 
-// Writer encodes replies into a buffer. It adds the RESP3 types that redcon lacks.
+// Writer encodes replies into a buffer. It adds the RESP3 types that redcon lacks. Value takes any reply. The methods for
+// single types spare the path of a grant its allocations.
 type Writer struct {
 	pool  *bufferPool
 	resp3 bool
@@ -90,7 +91,7 @@ func (w *Writer) aggregate(kind byte, n int, elements []any) {
 	}
 }
 
-// Integer encodes a number. Unlike Value, this and the following methods never allocate an interface value.
+// Integer encodes a number.
 func (w *Writer) Integer(n int64) { w.buf = redcon.AppendInt(w.buffer(), n) }
 
 // Bool encodes 1 or 0, also in RESP3.
