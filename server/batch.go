@@ -3,7 +3,6 @@ package server
 import (
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/session"
@@ -16,10 +15,9 @@ const maxBatchBytes = 64 << 10
 
 // batch holds requests and polls that go to the backend in one call.
 type batch struct {
-	calls    []command.Call
-	requests int // the calls other than polls
-	bytes    int // the size of the commands on the wire
-	memory   int // an estimate, until the replies are encoded; EXEC counts its calls here too
+	calls  []command.Call
+	bytes  int // the size of the commands on the wire
+	memory int // an estimate, until the replies are encoded; EXEC counts its calls here too
 
 	lastSize int // the calls in the previous batch, to allocate the array in one step
 }
@@ -43,9 +41,6 @@ func (c *conn) addToBatch(call *command.Call, size int) {
 	b.calls = append(b.calls, *call)
 	b.bytes += size
 	b.memory += memoryOfCalls(1, size)
-	if !call.IsPoll {
-		b.requests++
-	}
 
 	switch {
 	case call.Blocks():
@@ -53,6 +48,20 @@ func (c *conn) addToBatch(call *command.Call, size int) {
 	case call.Rows > 0 || len(b.calls) == semaphore.MaxBatch || b.bytes >= maxBatchBytes:
 		c.execBatch()
 	}
+}
+
+// extendBatch reads the next part of a pipeline that is longer than the read buffer, so that it can be one batch. It reports
+// whether there was any, and does not block. Call it when the buffer has no complete command left.
+func (c *conn) extendBatch() bool {
+	if len(c.batch.calls) == 0 || !c.stream.InLongPipeline() {
+		return false
+	}
+
+	// A client that keeps sending must still get its earlier replies, and must not put off a shutdown.
+	if c.out.Len() > 0 || c.server.shuttingDown() {
+		return false
+	}
+	return c.stream.ReadAvailable()
 }
 
 // execBlocking executes a batch that ends with a blocking SEM.ACQUIRE, and blocks until that has its reply.
@@ -83,10 +92,7 @@ func (c *conn) execBatch() (blocking *session.Wait) {
 	c.dropStaleRequests()
 	c.chargeBuffers()
 
-	began := time.Now()
-	c.gatherer.end(c.batch.requests, began)
 	replies := c.session.Do(calls)
-	c.gatherer.callTime = time.Since(began)
 	c.batch.memory += memoryOfSlots(replies)
 	c.encodePages(calls, replies)
 
@@ -128,7 +134,6 @@ func (c *conn) dropStaleRequests() {
 func (c *conn) answer(call *command.Call, reply semaphore.Reply) (blocking *session.Wait) {
 	queued, ok := reply.Value.(*semaphore.Waiting)
 	if !ok {
-		c.gatherer.answered++
 		c.writeReply(call, reply)
 		return nil
 	}

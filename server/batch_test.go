@@ -1,10 +1,13 @@
 package server
 
 import (
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 func TestPipelineIsBatched(t *testing.T) {
@@ -59,5 +62,66 @@ func TestAllocationsOfPipelinedAcquire(t *testing.T) {
 		if each := total / float64(batches*depth); each > 4.25 {
 			t.Errorf("in a pipeline of %d, an acquire allocates %.2f times, want 4", depth, each)
 		}
+	}
+}
+
+// sendDuringCall returns a connection that has sent input while the backend was busy with its first request. The backend
+// calls onCall before each later batch.
+func sendDuringCall(t *testing.T, r *testServer, input string, onCall func()) *client {
+	if runtime.GOOS != "linux" {
+		t.Skip("the server reads without blocking only on Linux")
+	}
+	called := make(chan struct{})
+	sent := make(chan struct{})
+	defer close(sent)
+	r.fake.before = func() {
+		if len(r.fake.batchSizes()) > 0 {
+			onCall()
+			return
+		}
+		close(called)
+		<-sent
+	}
+
+	c := r.dial(t).send("SEM.CREATE k 0")
+	<-called
+	return c.raw(input)
+}
+
+// longRelease takes about a tenth of the read buffer.
+var longRelease = "SEM.RELEASE k h" + strings.Repeat(" ", 800) + "\r\n"
+
+func TestRequestsThatArriveDuringACallShareTheNextBatch(t *testing.T) {
+	const n = 30
+	r := start(t)
+	sendDuringCall(t, r, strings.Repeat(longRelease, n), func() {}).want("+OK\r\n" + strings.Repeat(":0\r\n", n))
+
+	if got, want := r.fake.batchSizes(), []int{1, n}; !slices.Equal(got, want) {
+		t.Errorf("got batches %v, want %v", got, want)
+	}
+}
+
+func TestRepliesDoNotWaitForTheEndOfALongPipeline(t *testing.T) {
+	const groups = 6
+	r := start(t)
+	answered := make(chan struct{})
+	defer close(answered)
+	group := strings.Repeat(longRelease, 7) + request("PING")
+	c := sendDuringCall(t, r, strings.Repeat(group, groups), func() {
+		if len(r.fake.batchSizes()) >= groups-1 {
+			<-answered
+		}
+	})
+	c.want("+OK\r\n" + strings.Repeat(":0\r\n", 7) + "+PONG\r\n")
+}
+
+// A large command must be read by conn.read, which charges it to the budget and lets other connections take turns.
+func TestBatchDoesNotWaitForALargeCommand(t *testing.T) {
+	r := start(t)
+	input := request("SEM.RELEASE k a") + "SEM.RELEASE k b" + strings.Repeat(" ", 4*stream.BufferSize) + "\r\n"
+	sendDuringCall(t, r, input, func() {}).want("+OK\r\n:0\r\n:0\r\n")
+
+	if got, want := r.fake.batchSizes(), []int{1, 1, 1}; !slices.Equal(got, want) {
+		t.Errorf("got batches %v, want %v", got, want)
 	}
 }

@@ -39,8 +39,7 @@ type conn struct {
 	//
 	// Invariant: the batch is executed before any later command writes a reply, so replies keep the order of
 	// commands.
-	batch    batch
-	gatherer gatherer
+	batch batch
 
 	// pages holds the encoded replies to listings, from the backend's answer until they are written.
 	pages     [][]byte
@@ -101,7 +100,7 @@ func (c *conn) serve() {
 	}
 }
 
-// execBuffered executes every complete command in the read buffer, including those that gather adds to it.
+// execBuffered executes every complete command in the read buffer, including those that extendBatch adds to it.
 func (c *conn) execBuffered() {
 	for !c.closing && c.stream.CanWrite() {
 		args, err := c.stream.Next(c.session.LoggedIn())
@@ -113,7 +112,7 @@ func (c *conn) execBuffered() {
 			return
 		}
 		if args == nil {
-			if c.gather() {
+			if c.extendBatch() {
 				continue
 			}
 			break

@@ -16,7 +16,6 @@
 //	server.go    accept the connection, and register it (registry.go)
 //	conn.go      loop: read input, execute commands, flush replies
 //	dispatch.go  let the session prepare the command
-//	gather.go    wait briefly for the other threads that share the connection
 //	batch.go     pass pipelined requests to the backend in one call, and block if one is queued
 //	poll.go      or, with ASYNC, keep serving commands, and return the result to a later SEM.POLL
 //	reply.go     encode the reply
@@ -34,7 +33,7 @@
 //   - A command's arguments point into the read buffer. They are invalid after any call that can read, including
 //     Stream.Gone and flush.
 //   - Before a connection waits for its client, it leaves the gate (listings.go), flushes, and charges what it still holds
-//     to the budget (memory.go). Only gather's delay of at most 2 ms is exempt.
+//     to the budget (memory.go).
 //
 // # Adding a command
 //

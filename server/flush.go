@@ -23,8 +23,6 @@ func (c *conn) flush() {
 		return
 	}
 
-	c.expectRequests()
-
 	// The first write after a disconnect still succeeds, so check the socket before sending a grant.
 	//
 	// Here and after a failed write, hang up the open waits before revoking. Otherwise the backend could grant the

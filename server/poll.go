@@ -13,7 +13,7 @@ const maxPollResults = 1000
 
 // poll executes SEM.POLL, which fetches the results of the connection's ASYNC waits.
 func (c *conn) poll(call *command.Call) {
-	if c.stream.HasInput() || c.gather() {
+	if c.stream.HasInput() || c.extendBatch() {
 		// A poll waits only until more input arrives, and now there is more. Add the poll to the batch
 		// instead of executing the batch now. Clients send a poll with every write, and ending the batch at each
 		// poll would cost an extra round trip to the backend.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -315,4 +316,22 @@ func TestInvalidUseOfAsyncAndPoll(t *testing.T) {
 	c.send("MULTI").want("+OK\r\n")
 	c.raw(asyncAcquire("a")).want("-ERR ASYNC is not allowed inside a transaction\r\n")
 	c.send("SEM.POLL 0").want("-ERR Command 'sem.poll' not allowed inside a transaction\r\n")
+}
+
+func TestReloadWhileTheBackendQueuesEndsAForbiddenWait(t *testing.T) {
+	path, users := withUsers(t, "user default on nopass ~* +@all")
+	inBubble(t, func(t *testing.T, r *testServer) {
+		c := r.pipe(t).send("SEM.CREATE k 0").want("+OK\r\n")
+		r.fake.before = sync.OnceFunc(func() {
+			writeFile(t, path, "user default on nopass ~other +@all")
+			r.ReloadUsers()
+		})
+
+		c.send("SEM.ACQUIRE k HOLDER a WAIT 1000 ASYNC 1").want("+WAITING 1000\r\n")
+
+		synctest.Wait()
+		if _, waiters := r.fake.held("k"); waiters != 0 {
+			t.Errorf("got %d waiters, want none", waiters)
+		}
+	}, users)
 }

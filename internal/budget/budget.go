@@ -62,7 +62,7 @@ func (b *Budget) Used() int {
 
 // Reserve asks for memory that the caller can do without, and reports whether it may use it. held is what the caller has
 // reserved already. All callers together get half of the budget, but a lone one gets any amount. The caller must Release
-// the bytes before it waits for its client for more than milliseconds.
+// the bytes before it waits for its client.
 func (b *Budget) Reserve(bytes, held int) bool {
 	total := int(b.reserved.Add(int64(bytes)))
 	alone := total == bytes+held

@@ -27,8 +27,7 @@ const (
 // further useless delays, the next 2, 4, 8 and so on are not.
 //
 // The delay counts senders, not requests. A sender is a client's call or, on the leader, a follower's batch. Each has
-// gathered its own requests before it gets here: a follower with its own commit delay, and a connection in
-// server/gather.go.
+// gathered its own requests before it gets here: a follower with its own commit delay, and a connection from its pipeline.
 type commitDelay struct {
 	expected int           // how many senders the next batch waits for; 0 if there is no delay
 	until    time.Duration // when the delay ends in any case
