@@ -47,7 +47,6 @@ func TestStalledClientsShareOneBudget(t *testing.T) {
 		"unfinished transaction":     {send: "MULTI\n" + strings.Repeat(request("ECHO", text[:4096]), 25), reads: true},
 		"input behind a wait":        {send: request("SEM.ACQUIRE k WAIT 1000") + strings.Repeat("PING\n", 20_000)},
 		"subscriptions":              {send: "SUBSCRIBE " + strings.Join(channels, "\nSUBSCRIBE ") + "\n", reads: true},
-		"long tags of open waits":    {send: strings.Repeat(request("SEM.ACQUIRE k WAIT 900 ASYNC "+text[:1024]), 100), reads: true},
 		"unfetched results of waits": {send: strings.Repeat(shortWait, 70), reads: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -143,7 +142,7 @@ func TestUnfetchedResultsPreventNewWaits(t *testing.T) {
 			r.fake.endLastWait("k", semaphore.Reply{})
 		}
 
-		c.raw(wait).want("-QUEUEFULL the waits and unfetched results of this connection fill half of --max-buffer-bytes\r\n")
+		c.raw(wait).want("-QUEUEFULL this connection's long waits or unfetched results do not fit into --max-buffer-bytes\r\n")
 		c.do("SEM.POLL 0")
 		c.raw(wait).want("+WAITING 1\r\n")
 	})

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -199,24 +198,30 @@ func TestErrorWithoutACodeIsUncertain(t *testing.T) {
 }
 
 func TestLongTagsOfOpenWaitsAreLimited(t *testing.T) {
-	inBubble(t, "", func(f *fixture) {
-		f.cfg.Buffers = budget.New(8<<10, f.cfg.Logger, nil)
-		f.run("SEM.ACQUIRE k HOLDER a")
-		s := f.Open(&fakeClient{}, Peer{})
-		defer s.DiscardWaits()
+	const limit = 64 << 10
+	for name, usedByOthers := range map[string]int{"alone": 0, "with other clients": limit / 2} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, "", func(f *fixture) {
+				f.cfg.Buffers = budget.New(limit, f.cfg.Logger, nil)
+				f.cfg.Buffers.NewAccount("other", func() {}).Set(usedByOthers)
+				f.run("SEM.ACQUIRE k HOLDER a")
+				s := f.Open(&fakeClient{}, Peer{})
+				defer s.DiscardWaits()
 
-		f.waitAsync(s, "short")
-		if memory := s.WaitMemory(); memory != 0 {
-			f.Errorf("a usual wait counts %d bytes, want none", memory)
-		}
+				long := strings.Repeat("x", semaphore.MaxName)
+				var reply semaphore.Reply
+				for reply.Err == nil {
+					reply = f.waitAsync(s, long, "LABEL", long, "GROUP", long)
+				}
 
-		var last semaphore.Reply
-		for range 10 {
-			last = f.waitAsync(s, strings.Repeat("x", semaphore.MaxName))
-		}
-		if !errors.Is(last.Err, errTooMuchMemory) {
-			f.Errorf("got %+v, want %v", last, errTooMuchMemory)
-		}
-		f.wantUsage(1, 7)
-	})
+				stop := max(budget.Allowance, limit/2-usedByOthers)
+				if got := s.WaitMemory(); reply.Err != errTooMuchMemory || got < stop || got > stop+3*len(long) {
+					f.Errorf("got %v at %d bytes, want %v at %d", reply.Err, got, errTooMuchMemory, stop)
+				}
+				if usualFits := f.waitAsync(s, "short").Err == nil; usualFits != (usedByOthers > 0) {
+					f.Errorf("a usual wait was accepted: %v", usualFits)
+				}
+			})
+		})
+	}
 }

@@ -6,12 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 )
 
 var errTooMuchMemory = semaphore.Errorf(semaphore.CodeQueueFull,
-	"the waits and unfetched results of this connection fill half of --max-buffer-bytes")
+	"this connection's long waits or unfetched results do not fit into --max-buffer-bytes")
 
 // LimitWait disables the wait of a SEM.ACQUIRE if the client may not start another one. The request must still go to the
 // backend, because it needs no wait if a permit is free, or if it is the retry of a holder.
@@ -20,8 +21,7 @@ var errTooMuchMemory = semaphore.Errorf(semaphore.CodeQueueFull,
 func (s *Session) LimitWait(call *command.Call) {
 	cfg := &s.service.cfg
 
-	// The budget never disconnects a client for its own charge, so that needs a limit. Half leaves room for the others.
-	if s.WaitMemory() >= cfg.Buffers.Limit()/2 {
+	if !s.hasMemoryFor(call) {
 		call.DisableWait(errTooMuchMemory)
 		return
 	}
@@ -32,6 +32,22 @@ func (s *Session) LimitWait(call *command.Call) {
 		call.DisableWait(semaphore.Errorf(semaphore.CodeQueueFull,
 			"this user has %d waiters on this server, its share of --max-waiters-all", share))
 	}
+}
+
+// hasMemoryFor reports whether the budget has room for another wait. Waits stop at half of it, so that they do not make
+// the budget disconnect anyone.
+func (s *Session) hasMemoryFor(call *command.Call) bool {
+	buffers := s.service.cfg.Buffers
+	own := s.WaitMemory()
+	switch {
+	case own <= budget.Allowance:
+		return true
+	case textSize(call) > usualText:
+		return max(own, buffers.Used()) < buffers.Limit()/2
+	}
+
+	// A usual wait must not fail because of other clients.
+	return own < buffers.Limit()/2
 }
 
 // userWaits returns the user's entry in Service.waitsByUser.

@@ -35,20 +35,25 @@ type Wait struct {
 // Call returns the SEM.ACQUIRE that waits.
 func (w *Wait) Call() *command.Call { return &w.call }
 
+// usualText is how many bytes of text the backend's limits cover for each open wait.
+const usualText = 256
+
 // memory estimates the bytes that count toward the budget. The backend's limits cover an open wait, unless its texts are
 // longer than usual. They no longer cover one that has ended.
 func (w *Wait) memory() int64 {
-	const (
-		usualText = 256
-		structs   = 512 // the wait, its request and its reply
-	)
+	const structs = 512 // the wait, its request and its reply
 
-	r := w.call.Request.(semaphore.Acquire)
-	text := len(w.call.Tag) + len(r.Key) + len(r.Holder) + len(r.Owner) + len(r.Group) + len(r.Label)
+	text := textSize(&w.call)
 	if w.element != nil {
 		return int64(max(0, text-usualText))
 	}
 	return int64(structs + text)
+}
+
+// textSize returns the bytes of all texts in a SEM.ACQUIRE.
+func textSize(call *command.Call) int {
+	r := call.Request.(semaphore.Acquire)
+	return len(call.Tag) + len(r.Key) + len(r.Holder) + len(r.Owner) + len(r.Group) + len(r.Label)
 }
 
 // leave asks the backend to end the wait, unless the server has already done so. end is w.backend.Cancel, HangUp or
