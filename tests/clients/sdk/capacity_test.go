@@ -30,7 +30,7 @@ func TestOverruledCapacityWarnsOnce(t *testing.T) {
 }
 
 func TestCapacityChangesInTheCodeAndBack(t *testing.T) {
-	run(t, bothBackends, func(f *fixture) {
+	run(t, allHealthyModes, func(f *fixture) {
 		c := f.client()
 		wantLimit := func(name, capacity string, limit int) {
 			f.Helper()
