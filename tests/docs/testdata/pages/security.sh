@@ -9,6 +9,8 @@ check_existing_logins() {
   start_server --acl-file "$acl"
 
   SEMSERVER_PASSWORD=secret semctl create jobs 1
-  curl --user metrics:secret localhost:7362/metrics | matches 'semaphore="jobs"'
+  await metrics_show_jobs
   as_user metrics SEM.ACQUIRE jobs | matches NOPERM
 }
+
+metrics_show_jobs() { curl --user metrics:secret localhost:7362/metrics | matches 'semaphore="jobs"'; }

@@ -27,7 +27,6 @@ start_top() {
 
   # Only for this function. The page itself shows how to set them.
   local -x SEMSERVER_ADDR=10.0.0.1 SEMSERVER_PASSWORD_FILE=password
-  semctl node transfer node-1
   semctl acquire deploy --capacity 2 --lease 1h
 
   # The shell keeps the connections open, which is much cheaper than 121 processes.
@@ -44,12 +43,12 @@ screen_of_top() { tmux -u -S tmux.socket capture-pane -p; }
 
 stop_top() { tmux -S tmux.socket kill-server; }
 
-# shorten_benchmarks makes each `semctl bench` of the page end within a second.
+# shorten_benchmarks makes each `semctl bench` of the page end after a few requests.
 shorten_benchmarks() {
   # shellcheck disable=SC2317,SC2329 # the page calls it
   semctl() {
     if [ "$1" = bench ]; then
-      set -- "$@" --warmup 0s --for 300ms
+      set -- "$@" --requests 200
     fi
     command semctl "$@"
   }
