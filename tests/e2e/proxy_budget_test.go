@@ -19,7 +19,8 @@ func callAs(t *testing.T, r *replica, tenant string) *http.Response {
 	request := must(http.NewRequestWithContext(t.Context(), http.MethodPost, r.url(), nil))
 	request.Header.Set("X-Tenant", tenant)
 
-	response, err := http.DefaultClient.Do(request)
+	caller := &http.Client{Timeout: testutil.Timeout}
+	response, err := caller.Do(request)
 	noError(t, err)
 	t.Cleanup(func() { response.Body.Close() })
 	return response
@@ -78,7 +79,7 @@ func TestProxySettlesGroupBudgetsThroughAFailoverAndARollback(t *testing.T) {
 	// Everyone knows one address, behind which there are three nodes.
 	cluster := testserver.StartCluster(t, 3)
 	front := startRelay(t, cluster.Addrs()...).Addr
-	operator := connectThroughBalancer(t, cluster)
+	operator := newClient(t, client.Config{Addrs: []string{front}, RetryTimeout: testutil.Timeout})
 	setDefault := func(tokens int) {
 		t.Helper()
 		semctlOutput(t, front, fmt.Sprintf("resize llm --timeout 1m --group-budget %d/720h --group-budget-burst %[1]d", tokens))
