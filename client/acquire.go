@@ -68,7 +68,6 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	if err != nil {
 		return nil, err
 	}
-	c.warnIfSelfWait(ctx, r)
 
 	if r.outer != nil {
 		r.outer.hasInner.Store(true)
@@ -97,9 +96,6 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	}
 	if err == nil {
 		c.warnIfOverruled(r, g)
-		if isTracked(r, g) {
-			r.caller = callerPC(0)
-		}
 		return c.newPermit(workCtx, r, g, nil), nil
 	}
 
@@ -119,7 +115,7 @@ func (c *Client) warnIfOverruled(r *request, g grant) {
 	if r.capacity == nil || g.operator <= 0 || g.operator == *r.capacity {
 		return
 	}
-	if _, warned := c.warned.LoadOrStore([2]int64{*r.capacity, g.operator}, true); !warned {
+	if _, warned := c.overruled.LoadOrStore([2]int64{*r.capacity, g.operator}, true); !warned {
 		c.logger.Warn("semserver: an operator has set the capacity, so the one in the code is ignored",
 			"semaphore", r.name, "capacity", g.operator, "ignored", *r.capacity)
 	}

@@ -64,7 +64,7 @@ type Client struct {
 	logger   *slog.Logger
 	now      func() time.Duration // a monotonic clock that keeps running while the machine is suspended
 
-	warned sync.Map // the keys of the warnings that are logged only once
+	overruled sync.Map // the pairs of capacities that warnIfOverruled has logged
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelCauseFunc

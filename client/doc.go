@@ -42,7 +42,6 @@
 //	waits.go        sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL
 //	acquire.go      turns the outcome of a wait into a permit, or undoes a failed wait
 //	handle.go       turns a detached permit into a string, and resumes it
-//	selfwait.go     warns if a task waits for permits that it holds itself
 //	failopen.go     applies the limit and the delay of FailOpen
 //	alarm.go        wakes the renewers, with one timer for all permits
 //	renewer.go      decides when to renew a lease, and when it has run out

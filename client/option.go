@@ -158,8 +158,7 @@ type request struct {
 	maxWaiters int64                                    // 0 for the semaphore's limit
 	onWait     func(ctx context.Context, holder string) // may be nil
 
-	caller uintptr      // where Acquire or Do was called; 0 unless isTracked
-	outer  *permitState // see Inside; may be nil
+	outer *permitState // see Inside; may be nil
 
 	holder       string
 	holderPrefix string // used only for a random holder ID

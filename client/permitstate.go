@@ -25,7 +25,6 @@ type permitState struct {
 	grant   grant
 	outage  error // set for a FailOpen placeholder
 
-	parent     context.Context // leads to the enclosing permits
 	ctx        context.Context // the work runs under this context
 	cancel     context.CancelCauseFunc
 	lostSignal chan struct{} // closed when lost is set
@@ -63,10 +62,6 @@ func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage 
 		lostSignal:  make(chan struct{}),
 		renewerDone: make(chan struct{}),
 		unguarded:   outage != nil,
-	}
-	s.parent = ctx
-	if isTracked(r, g) {
-		ctx = context.WithValue(ctx, enclosingKey{}, s)
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.renewer = newRenewer(g.lease, c.alarms, s.renew)

@@ -25,9 +25,6 @@ type Reasons = [reason: string, operatorCapacity: number];
 
 /** One call to `Client.acquire`. All attempts use the same holder, so a retry never takes a second permit. */
 export class Acquisition {
-  /** The most permits that can be in use while the granted one is held, as far as we know. */
-  limit = Infinity;
-
   readonly #context: Context;
   readonly #name: string;
   readonly #options: AcquireOptions;
@@ -132,7 +129,6 @@ export class Acquisition {
     const slots: SlotRange[] = hasRanges ? ranges : [[slot, slot]];
     const [reason, operatorCapacity = -1] = reply.slice(hasRanges ? 6 : 5) as Reasons;
     this.#warnIfOverruled(operatorCapacity);
-    this.limit = operatorCapacity > 0 ? operatorCapacity : (this.#options.capacity ?? Infinity);
     const grant = { name: this.#name, holder: this.#holder, token, sentAt: requestedAt, leaseMs, reason };
 
     // After a long wait or a lost reply, the lease has started at an unknown time. A renewal restarts it.
@@ -187,10 +183,10 @@ export class Acquisition {
     const asked = this.#options.capacity;
     if (asked === undefined || actual <= 0 || actual === asked) return;
 
-    const { warned } = this.#context;
+    const { overruled } = this.#context;
     const pair = `${asked} ${actual}`;
-    if (warned.has(pair)) return;
-    warned.add(pair);
+    if (overruled.has(pair)) return;
+    overruled.add(pair);
     warn(`an operator has set the capacity of "${this.#name}" to ${actual}, so the capacity ${asked} is ignored`);
   }
 

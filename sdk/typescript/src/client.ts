@@ -38,7 +38,6 @@ import {
 } from "./options.js";
 import { Permit } from "./permit.js";
 import type { Command, Reply } from "./resp.js";
-import { runInBlock, warnIfSelfWait } from "./selfwait.js";
 import { Waits } from "./waits.js";
 
 const DEFAULT_RETRY_TIMEOUT_MS = 10_000;
@@ -60,7 +59,7 @@ export class Client {
       waits: new Waits(failover),
       failOpen: new FailOpen(failover),
       lifetime: new Lifetime(),
-      warned: new Set(),
+      overruled: new Set(),
     };
   }
 
@@ -69,18 +68,12 @@ export class Client {
    * @throws `NoPermitError`, `UnavailableError`, `ServerError`, or the reason of `options.signal`.
    */
   async acquire(name: string, options: AcquireOptions = {}): Promise<Permit> {
-    const { permit } = await this.#acquire(name, options);
-    return permit;
-  }
-
-  async #acquire(name: string, options: AcquireOptions): Promise<{ permit: Permit; limit: number }> {
     checkString("name", name);
     checkAcquireOptions(options);
     options.signal?.throwIfAborted();
     const { lifetime } = this.#context;
     lifetime.checkOpen();
 
-    warnIfSelfWait(this.#context, name, options);
     const acquisition = new Acquisition(this.#context, name, { ...options });
     const run = () => lifetime.track(acquisition.run());
     const permit = await (options.inside ? Permit.nest(options.inside, run) : run());
@@ -91,17 +84,16 @@ export class Client {
       await permit.release();
       permit.check();
     }
-    return { permit, limit: acquisition.limit };
+    return permit;
   }
 
   /** Runs `work` with a permit. Throws the error of `work`, or else the reason of {@link Permit.signal}. */
   async withPermit<T>(name: string, options: AcquireOptions, work: (permit: Permit) => T | PromiseLike<T>): Promise<T> {
-    const { permit, limit } = await this.#acquire(name, options);
-    const block = { context: this.#context, permit, permits: options.permits ?? 1, limit };
+    const permit = await this.acquire(name, options);
 
     let result: T;
     try {
-      result = await runInBlock(block, () => work(permit));
+      result = await work(permit);
     } catch (error) {
       await permit.release();
       throw error;

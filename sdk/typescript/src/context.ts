@@ -9,6 +9,6 @@ export interface Context {
   readonly waits: Waits;
   readonly failOpen: FailOpen;
   readonly lifetime: Lifetime;
-  /** The keys of the warnings that are emitted only once. */
-  readonly warned: Set<string>;
+  /** The pairs of capacities for which the client has warned that it is overruled. */
+  readonly overruled: Set<string>;
 }

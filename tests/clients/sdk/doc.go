@@ -43,7 +43,6 @@
 //		call check, report "worked", and sleep for 5 ms without yielding to the event loop.
 //		Requests reach the library in the order of these lines, unless each task has its own thread or
 //		goroutine. With async=1, Java uses acquireAsync instead of a thread. The other drivers ignore it.
-//		With nested=N, N more blocks with the same options enclose the task's own.
 //		With inside=ID, which needs a wait, the request names the permit of that task as its enclosing one.
 //	start ID client=ID handle=HANDLE
 //		The same, but the block resumes a detached permit.

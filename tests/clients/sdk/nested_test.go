@@ -109,21 +109,3 @@ func TestNestedBlocksOfTheGuide(t *testing.T) {
 		f.wantInfo(licence, "expirations", 0)
 	})
 }
-
-func TestWaitForOwnPermitsWarns(t *testing.T) {
-	run(t, setup{modes: "one"}, func(f *fixture) {
-		c := f.client()
-		name := "self-wait-" + c.id // unique in the log of the shared driver
-
-		// Neither a nested block that has room, nor a wait for another task, is a mistake.
-		holder := c.hold(name+"-fine", "capacity=2", "nested=1")
-		c.start(name+"-fine", "capacity=2", "wait=100").want("NoPermit")
-		holder.finish()
-
-		c.start(name+"-stuck", "capacity=2", "nested=2", "wait=100").want("NoPermit")
-		testutil.Until(f, "the library warns", func() bool { return f.driver.stderr.Count(name+"-stuck") > 0 })
-		if f.driver.stderr.Count(name+"-fine") > 0 {
-			f.Error("the library warns about a task that can get its permit")
-		}
-	})
-}

@@ -41,7 +41,6 @@ class Acquisition:
             deadline=now() + plan.wait,
             sequence=next(engine.sequence),
         )
-        self.operator_capacity = -1  # as the grant has stated it; not positive if there is none
         self._fail_open_at: float | None = None  # the end of `fail_open_delay`, if it began without an outage
 
     async def run(self) -> Grant | Placeholder:
@@ -115,7 +114,6 @@ class Acquisition:
         ranges = rest.pop(0) if isinstance(rest[0], list) else [(slot, slot)]  # only a request with SLOTS gets them
         reason, *operator_capacity = rest
         if operator_capacity:
-            self.operator_capacity = operator_capacity[0]
             self._warn_if_overruled(operator_capacity[0])
         slots = tuple((first, last) for first, last in ranges)
         lease = Lease(self._request.sent_at, lease_ms, reason)
@@ -136,9 +134,9 @@ class Acquisition:
     def _warn_if_overruled(self, actual: int) -> None:
         """Warn once for each pair of numbers, and not for each semaphore, because one resize can change thousands."""
         asked = self._plan.capacity
-        if asked is None or actual <= 0 or actual == asked or (asked, actual) in self._engine.warned:
+        if asked is None or actual <= 0 or actual == asked or (asked, actual) in self._engine.overruled:
             return
-        self._engine.warned.add((asked, actual))
+        self._engine.overruled.add((asked, actual))
         warn("an operator has set the capacity of %r to %d, so capacity=%d is ignored", self._plan.name, actual, asked)
 
     async def _cancel_and_release(self) -> None:

@@ -19,7 +19,6 @@ class Plan:
     name: str
     arguments: Command  # for SEM.ACQUIRE
     capacity: int | None
-    permits: int
     wait: float
     fail_open: bool
     fail_open_limit: float

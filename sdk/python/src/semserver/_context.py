@@ -15,7 +15,6 @@ from ._engine import Engine
 from ._handle import Handle
 from ._holder import Holder
 from ._permit import CancelOnLoss, Permit
-from ._self_wait import warn_if_self_wait
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -26,7 +25,6 @@ def acquire(engine: Engine, plan: Plan, resumed: Handle | None = None) -> Permit
     if plan.wait > 0 and asyncio._get_running_loop() is not None:  # two tasks that block their loop can deadlock
         warnings.warn("this blocks the event loop; use `async with` or aacquire", RuntimeWarning, stacklevel=3)
 
-    warn_if_self_wait(engine, plan)
     holder = Holder(engine, plan, resumed)
     holder.acquire(_outer_holder(plan))
     return Permit(holder)
@@ -34,7 +32,6 @@ def acquire(engine: Engine, plan: Plan, resumed: Handle | None = None) -> Permit
 
 async def aacquire(engine: Engine, plan: Plan, resumed: Handle | None = None) -> Permit:
     """Like `acquire`."""
-    warn_if_self_wait(engine, plan)
     holder = Holder(engine, plan, resumed)
     await holder.aacquire(_outer_holder(plan))
     return Permit(holder)
@@ -64,7 +61,7 @@ class PermitContext:
     def __enter__(self) -> Permit:
         self._claim()
         self._permit = acquire(self._get_engine(), self._plan)
-        return self._permit.__enter__()
+        return self._permit
 
     def __exit__(
         self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None

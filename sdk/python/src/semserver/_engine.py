@@ -32,7 +32,7 @@ class Engine:
         self.fail_open = FailOpen(self.failover)
         self.alarms = Alarms()
 
-        self.warned: set[object] = set()  # the keys of the warnings that are logged only once
+        self.overruled: set[tuple[int, int]] = set()  # the pairs of capacities that were logged
 
         self.closing = False
         self.on_close: dict[str, Callable[[], None]] = {}  # by holder ID, for each one that waits or holds

@@ -50,7 +50,6 @@ class Holder:
     def __init__(self, engine: Engine, plan: Plan, resumed: Handle | None = None) -> None:
         self.name = plan.name
         self.id = resumed.holder if resumed else engine.holder_prefix + secrets.token_hex(8)
-        self.permits = plan.permits
         self.grant = NO_GRANT  # each renewal replaces it
         self.loss: Promise[Loss] = Promise()
         self.released = False  # or detached, by the caller; the server may not know yet
@@ -77,16 +76,6 @@ class Holder:
     @property
     def granted(self) -> bool:
         return self.grant is not NO_GRANT
-
-    @property
-    def limit(self) -> float:
-        """The most permits that can be in use while this one is held, as far as we know."""
-        if self._acquisition.operator_capacity > 0:
-            return self._acquisition.operator_capacity
-        return self._plan.capacity or math.inf
-
-    def is_held_by(self, engine: Engine) -> bool:
-        return self._engine is engine and self.granted and not self.released and not self.loss.done
 
     def acquire(self, outer: "Holder | None") -> None:
         """Block until the work may start, or that of `outer` must stop. After any exception, nothing is left held."""

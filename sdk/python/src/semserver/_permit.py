@@ -10,7 +10,6 @@ from ._arguments import MAX_COST, integer
 from ._errors import PermitLostError
 from ._holder import Holder
 from ._promise import call_in_loop
-from ._self_wait import enter_block
 from ._threads import callback_runner, logger
 
 
@@ -116,7 +115,6 @@ class Permit:
         await self._holder.arelease()
 
     def __enter__(self) -> Self:
-        enter_block(self._holder)
         return self
 
     def __exit__(
@@ -131,7 +129,6 @@ class Permit:
             self._holder.raise_if_work_must_stop()
 
     async def __aenter__(self) -> Self:
-        enter_block(self._holder)
         self._cancel_on_loss = CancelOnLoss(self._holder)
         await self._cancel_on_loss.__aenter__()
         return self

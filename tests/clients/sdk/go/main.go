@@ -119,12 +119,6 @@ func (t *task) run(c *client.Client, args arguments, options []client.Option) {
 		reportEnd(t.id, "", t.resume(c, args["handle"], body))
 		return
 	}
-	for range args.int("nested") {
-		inner := body
-		body = func(ctx context.Context, _ *client.Permit) error {
-			return c.Do(ctx, args["name"], inner, options...)
-		}
-	}
 	reportEnd(t.id, "", c.Do(t.ctx, args["name"], body, options...))
 }
 

@@ -31,7 +31,7 @@ final class Block {
             return;
         }
 
-        var thread = new Thread(() -> command.run(() -> holdNested(command.has("nested") ? command.number("nested") : 0)));
+        var thread = new Thread(() -> command.run(this::holdOnThread));
         cancel = thread::interrupt;
         thread.start();
     }
@@ -61,15 +61,6 @@ final class Block {
             command.report("state", held.isLost(), held.remaining().toMillis(), held.token());
         } catch (PermitLostException e) {
             command.report("state", held.isLost(), held.remaining().toMillis(), "-");
-        }
-    }
-
-    private String holdNested(int depth) throws InterruptedException, ExecutionException {
-        if (depth == 0) {
-            return holdOnThread();
-        }
-        try (Permit enclosing = acquire()) {
-            return holdNested(depth - 1);
         }
     }
 

@@ -28,7 +28,7 @@ KEYWORDS = {
 }
 TIMES = {"failopendelay", "for", "idle", "lease", "maxhold", "maxlease", "priority", "quarantine"}
 TIMES |= {"budgetperiod", "groupbudgetperiod", "grouprateperiod", "rateperiod", "retry", "wait"}
-COUNTS = {"capacity", "cost", "failopenlimit", "grouplimit", "limit", "maxwaiters", "nested", "permits", "weight"}
+COUNTS = {"capacity", "cost", "failopenlimit", "grouplimit", "limit", "maxwaiters", "permits", "weight"}
 COUNTS |= {"budget", "budgetburst", "rate", "rateburst"}
 COUNTS |= {"groupbudget", "groupbudgetburst", "grouprate", "grouprateburst"}
 FLAGS = {"async", "failopen", "ifabsent", "reset", "work"}
@@ -155,7 +155,6 @@ class Task:
         self.method = "set_group" if verb == "setgroup" else verb
         self.client = clients[options.pop("client")]
         self.works = options.pop("work", False)
-        self.nested = options.pop("nested", 0)
         self.handle = options.pop("handle", None)
         if "inside" in options:
             options["inside"] = tasks[options["inside"]].permit
@@ -214,10 +213,6 @@ class ThreadTask(Task):
     def hold(self):
         block = self.client.resume(self.handle) if self.handle else self.client.permit(**self.options)
         with block as permit:
-            if self.nested:
-                self.nested -= 1
-                self.hold()
-                return
             self.enter(permit)
             self.awake.clear()
             self.finished.wait()
@@ -252,10 +247,6 @@ class AsyncTask(Task):
     async def hold(self):
         block = await self.client.aresume(self.handle) if self.handle else self.client.permit(**self.options)
         async with block as permit:
-            if self.nested:
-                self.nested -= 1
-                await self.hold()
-                return
             self.enter(permit)
             try:
                 await self.finished.wait()

@@ -145,8 +145,7 @@ const commands = {
     };
     tasks.set(id, task);
     const client = clients.get(args.client);
-    const hold = (nested) => client.withPermit(args.name, options, nested ? () => hold(nested - 1) : body);
-    runTask(id, () => (args.handle ? resume(client, args.handle, body) : hold(number(args.nested))));
+    runTask(id, () => (args.handle ? resume(client, args.handle, body) : client.withPermit(args.name, options, body)));
   },
 
   detach(id) {

@@ -24,12 +24,7 @@ public final class DistributedSemaphore {
 
         this.session = session;
         this.options = options;
-        this.request = new Request(
-                name,
-                (Integer) options.get("CAPACITY"),
-                (Integer) options.getOrDefault("PERMITS", 1),
-                arguments(options),
-                failOpen);
+        this.request = new Request(name, (Integer) options.get("CAPACITY"), arguments(options), failOpen);
     }
 
     /** Limits the permits in use, unless an operator has set the capacity. Creates the semaphore if necessary. */

@@ -28,7 +28,6 @@ final class Session implements Failover.Listener {
             hostName() + "-" + ProcessHandle.current().pid() + "-";
     private final SecureRandom random = new SecureRandom();
     private final CompletableFuture<Void> stopped = new CompletableFuture<>();
-    private final SelfWaits selfWaits = new SelfWaits();
     private final long retryTimeout;
 
     // Losses have their own threads, because blocked work must not delay the action that would stop it.
@@ -80,7 +79,6 @@ final class Session implements Failover.Listener {
         if (Thread.interrupted()) {
             throw new InterruptedException();
         }
-        selfWaits.check(request, timeout);
         return awaitPermit(start(request, timeout));
     }
 
@@ -90,7 +88,6 @@ final class Session implements Failover.Listener {
             throw new InterruptedException();
         }
 
-        selfWaits.check(request, timeout);
         Acquisition acquisition = start(request, timeout);
         outer.loss().thenRun(() -> {
             loop.execute(() -> {
@@ -107,9 +104,7 @@ final class Session implements Failover.Listener {
 
     private Permit awaitPermit(Acquisition acquisition) throws InterruptedException {
         try {
-            Lease lease = await(acquisition.result());
-            selfWaits.acquired(acquisition.request(), lease);
-            return new Permit(this, lease);
+            return new Permit(this, await(acquisition.result()));
         } catch (InterruptedException e) {
             runCleanup(acquisition::cancel).join(); // the JVM may be about to exit
             throw e;
