@@ -157,10 +157,6 @@ test-kind: image ## Build the image, and run test-kubernetes on a temporary kind
 	  kind load docker-image --name semserver-test '$(IMAGE):$(VERSION)'; \
 	  $(MAKE) test-kubernetes
 
-.PHONY: test-litellm
-test-litellm: build ## Test the LiteLLM example with four proxies (ARGS='-k outage')
-	examples/litellm/tests/run $(ARGS)
-
 # actionlint runs shellcheck on the scripts in the workflows.
 .PHONY: lint-workflows
 lint-workflows: ## Check the workflows, the shell scripts, the issue forms and dependabot.yml
@@ -243,7 +239,6 @@ nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
 	$(MAKE) track-record
 	$(MAKE) test-redis-clients ARGS=-all
 	$(MAKE) test-valkey
-	$(MAKE) test-litellm
 	$(MAKE) test-release
 	$(MAKE) test-image
 

@@ -44,7 +44,6 @@ updates:
 
   - package-ecosystem: pip
     directories:
-      - /examples/litellm/tests
       - /sdk/python
       - /tests/docs/testdata/python
       - /tests/e2e/openai
