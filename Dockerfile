@@ -13,7 +13,7 @@ RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -ldflags "-s -w -X githu
  && mkdir -p /data
 
 # The image has two static binaries, no shell, and a non-root user. Copy semctl into your job images,
-# or run it in place: docker exec semserver semctl top
+# or run it in place: docker exec semserver semctl list
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /out/semserver /out/semctl /usr/local/bin/
 COPY --from=build --chown=nonroot:nonroot /data /data

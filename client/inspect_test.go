@@ -58,7 +58,6 @@ func TestPing(t *testing.T) {
 	}
 }
 
-// "semctl top" calls Nodes at every refresh.
 func TestNodesUsesTheSharedConnection(t *testing.T) {
 	c := connect(t, scripted(t, one, "*0\r\n").Addr())
 	_, err := c.Check(t.Context(), "s", "h", 1)

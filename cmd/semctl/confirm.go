@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/muesli/cancelreader"
 	"github.com/spf13/cobra"
 )
 
@@ -28,17 +27,8 @@ func (c *confirmation) ask(ctx context.Context, operation string) error {
 		return exitErrorf(exitUsage, "confirmation required; add --yes to %s", operation)
 	}
 
-	// A plain read could not be interrupted by a signal.
-	in, err := cancelreader.NewReader(os.Stdin)
-	if err != nil {
-		return fmt.Errorf("read confirmation: %w", err)
-	}
-	defer func() { _ = in.Close() }()
-	stop := context.AfterFunc(ctx, func() { in.Cancel() })
-	defer stop()
-
 	fmt.Fprintf(os.Stderr, "Really %s? [y/N] ", operation)
-	line, err := bufio.NewReader(in).ReadString('\n')
+	line, err := readLine(ctx)
 	answer := strings.ToLower(strings.TrimSpace(line))
 	if err != nil {
 		fmt.Fprintln(os.Stderr) // the user has not ended the line
@@ -52,5 +42,24 @@ func (c *confirmation) ask(ctx context.Context, operation string) error {
 		return context.Cause(ctx)
 	default:
 		return exitErrorf(exitUsage, "canceled")
+	}
+}
+
+// readLine reads a line from stdin, unless ctx ends first. The read cannot be interrupted, so it then lasts until
+// semctl exits.
+func readLine(ctx context.Context) (string, error) {
+	var line string
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		line, err = bufio.NewReader(os.Stdin).ReadString('\n')
+		done <- err
+	}()
+
+	select {
+	case err := <-done:
+		return line, err
+	case <-ctx.Done():
+		return "", ctx.Err()
 	}
 }

@@ -71,7 +71,6 @@ like SEMCTL_TLS_CA for --tls-ca. Durations need a unit: 300ms, 5s, 1h30m.`,
 		newHoldersCommand(a),
 		newWaitersCommand(a),
 		newGroupsCommand(a),
-		newTopCommand(a),
 	)
 	addGroup(root, "Manage",
 		newCreateCommand(a),

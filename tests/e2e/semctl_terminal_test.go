@@ -107,25 +107,3 @@ func TestSemctlOutageIsReportedWhileRetrying(t *testing.T) {
 	s.Start()
 	term.Await("CAPACITY")
 }
-
-func TestSemctlTop(t *testing.T) {
-	t.Parallel()
-	s := startJobServer(t, "--node-id", "alpha")
-	s.occupy()
-	term := s.shell()
-	term.Enter("semctl top --interval 100ms")
-	term.Await("alpha leader", "1/1")
-
-	s.Kill()
-	term.Await("last update", "1/1")
-	s.Start()
-	s.do("SEM.CREATE", "later", 1)
-	term.Await("later")
-
-	term.Press("Enter")
-	term.Await("other")
-	term.Press("x", "y")
-	term.Await("no holders or waiters")
-	term.Press("q")
-	term.Await("100ms\n[0]")
-}

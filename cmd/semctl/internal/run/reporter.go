@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/charmbracelet/x/ansi"
-
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 	"github.com/semserver/semserver/internal/wire"
@@ -19,6 +17,13 @@ import (
 
 // flushTimeout bounds the wait for a blocked stderr.
 const flushTimeout = time.Second
+
+// Control sequences for the status line.
+const (
+	eraseLine = "\r\x1b[K"
+	wrapOff   = "\x1b[?7l"
+	wrapOn    = "\x1b[?7h"
+)
 
 // event is one message on stderr. The JSON form is a public interface, described in docs/reference/semctl.md.
 type event struct {
@@ -67,7 +72,7 @@ func newOutput(asJSON bool) *output {
 func (o *output) writePending() {
 	for write := range o.pending {
 		if o.statusShown && statusWidth() > 0 {
-			fmt.Fprint(os.Stderr, "\r"+ansi.EraseLineRight)
+			fmt.Fprint(os.Stderr, eraseLine)
 		}
 		o.statusShown = false
 		write()
@@ -127,8 +132,14 @@ func (r *reporter) printf(e event, format string, args ...any) {
 
 // status shows a line on the terminal until the next write replaces it.
 func (r *reporter) status(text string, width int) {
+	line := []rune(r.line(text))
+	if len(line) >= width {
+		line = append(line[:max(0, width-2)], '…')
+	}
+
 	r.enqueue(func() {
-		fmt.Fprint(os.Stderr, ansi.Truncate(r.line(text), width-1, "…"))
+		// Wide characters can still overflow the row, and eraseLine erases only one.
+		fmt.Fprint(os.Stderr, wrapOff+string(line)+wrapOn)
 		r.statusShown = true
 	})
 }

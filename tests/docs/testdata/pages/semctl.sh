@@ -21,28 +21,6 @@ start_server_with_a_waiter() {
   semctl acquire jobs --wait 5m &
 }
 
-# start_top runs `semctl top` in a terminal, for a cluster on which 121 clients want the 8 permits of "cache-loader".
-start_top() {
-  start_cluster
-
-  # Only for this function. The page itself shows how to set them.
-  local -x SEMSERVER_ADDR=10.0.0.1 SEMSERVER_PASSWORD_FILE=password
-  semctl acquire deploy --capacity 2 --lease 1h
-
-  # The shell keeps the connections open, which is much cheaper than 121 processes.
-  local connection
-  for _ in {1..121}; do
-    exec {connection}<>/dev/tcp/10.0.0.1/7360
-    printf '%s\r\n' "AUTH $(<password)" 'SEM.ACQUIRE cache-loader CAPACITY 8 LEASE 600000 WAIT 300000' >&"$connection"
-  done
-
-  LC_ALL=C.UTF-8 tmux -S tmux.socket new-session -d -x 90 semctl top
-}
-
-screen_of_top() { tmux -u -S tmux.socket capture-pane -p; }
-
-stop_top() { tmux -S tmux.socket kill-server; }
-
 # shorten_benchmarks makes each `semctl bench` of the page end after a few requests.
 shorten_benchmarks() {
   # shellcheck disable=SC2317,SC2329 # the page calls it
