@@ -42,9 +42,6 @@ func (p *Permit) Name() string { return p.state.request.name }
 // Holder returns the holder ID.
 func (p *Permit) Holder() string { return p.state.request.holder }
 
-// Group returns the group of the request; see [Group]. It is empty after Resume.
-func (p *Permit) Group() string { return p.state.request.group }
-
 // Token returns the fencing token, which increases with every grant. It is 0 if Held is false.
 // The token is valid only while Err returns nil.
 func (p *Permit) Token() int64 {

@@ -34,23 +34,3 @@ func ExampleLimiter_Handler() {
 	http.Handle("/reports", limiter.Handler(http.HandlerFunc(report)))
 	log.Print(http.ListenAndServe("127.0.0.1:8080", nil))
 }
-
-// All processes together send at most five requests at a time to a vendor. After a 429, they all pause.
-func ExampleLimiter_Transport() {
-	c, err := client.New(client.Config{})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer c.Close()
-
-	limiter := &semhttp.Limiter{Client: c, Limits: semhttp.Always("vendor", client.Capacity(5)), MaxPause: time.Minute}
-	vendor := &http.Client{Transport: limiter.Transport(nil)}
-
-	resp, err := vendor.Get("https://api.example.com/v1/items")
-	if err != nil {
-		log.Print(err)
-		return
-	}
-	defer resp.Body.Close() // releases the permit
-	fmt.Println(resp.Status)
-}

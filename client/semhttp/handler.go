@@ -3,11 +3,14 @@ package semhttp
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/semserver/semserver/client"
 )
 
 // lingerTimeout is how long a rejected request may go on sending its body.
@@ -29,9 +32,9 @@ const lingerTimeout = 5 * time.Second
 // after its caller has left. It gets its permits, and is canceled when next reads its body.
 func (l *Limiter) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		limits, err := l.limitsOf(r)
+		limits, err := l.Limits(r)
 		if err != nil {
-			l.reject(w, r, err)
+			l.reject(w, r, fmt.Errorf("%w: %w", client.ErrInvalid, err))
 			return
 		}
 		if len(limits) == 0 {

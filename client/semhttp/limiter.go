@@ -37,7 +37,7 @@ type Limiter struct {
 
 	// Limits returns the limits of a request, for example with the [client.Group] of its tenant. It must not read the
 	// request's body. If it returns no limits, the request is exempt. If it returns an error, the request fails with
-	// that error and [client.ErrInvalid]; a Handler sends the text to the caller, with status 400.
+	// that error and [client.ErrInvalid], and the caller gets the text with status 400.
 	//
 	// The permits are acquired in the given order, and earlier ones are held while the next is awaited. So put the
 	// narrowest limit first and the one with a rate last, and use the same order everywhere.
@@ -50,25 +50,14 @@ type Limiter struct {
 	// a [client.OnWait] in the options turns it off.
 	Wait time.Duration
 
-	// MaxBufferBytes limits the memory for the bodies of all requests that wait in a Handler. A request whose body does not
+	// MaxBufferBytes limits the memory for the bodies of all waiting requests. A request whose body does not
 	// fit gets only permits that are free, and otherwise fails with [ErrBufferFull]. If it is zero, the limit is 64 MiB.
 	//
 	// A [client.Group] gets no more of it once it has as much as is still free. So one tenant can take about half, and the
 	// others can still wait. The group of a request is that of its first limit.
 	MaxBufferBytes int64
 
-	// MaxPause is the longest pause that an upstream can cause. If it is positive, a response such as 429 pauses the
-	// request's last semaphore for all its clients. See [Limiter.ObserveResponse].
-	MaxPause time.Duration
-
-	// PauseGroup restricts such a pause to the group of the request. Set it if each group has its own API key.
-	PauseGroup bool
-
-	// HoldUntilClose makes a Transport hold the permits until the body of the response is closed, and not only until its
-	// last byte is read. Set it if you learn the real cost from the body, and then call [client.Permit.Settle].
-	HoldUntilClose bool
-
-	// ErrorHandler answers a request of a Handler that got no permit, or that lost it before the response began.
+	// ErrorHandler answers a request that got no permit, or that lost it before the response began.
 	// The default sends [RejectionFor](err). If that has status 500, it also logs err with the default logger of log/slog.
 	ErrorHandler func(w http.ResponseWriter, r *http.Request, err error)
 
@@ -83,22 +72,12 @@ type Limiter struct {
 type permitsKey struct{}
 
 // Permits returns the permits of a request, in the order of its limits. It returns nil if the request is exempt.
-// ctx is the context of the request that a Handler or Transport passes on. That request is also the Request of a
-// Transport's response.
+// ctx is the context of the request that the Handler passes on.
 //
 // Use the permits to read the fencing token, or to settle the cost. The Limiter releases them.
 func Permits(ctx context.Context) []*client.Permit {
 	permits, _ := ctx.Value(permitsKey{}).([]*client.Permit)
 	return slices.Clone(permits)
-}
-
-// limitsOf calls l.Limits.
-func (l *Limiter) limitsOf(r *http.Request) ([]Limit, error) {
-	limits, err := l.Limits(r)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", client.ErrInvalid, err)
-	}
-	return limits, nil
 }
 
 // hold contains the permits of one request, and cancels the request if one is lost.
@@ -208,7 +187,7 @@ func lossOf(ctx context.Context) error {
 	return nil
 }
 
-// release releases the permits without waiting for the server. It is idempotent and safe for concurrent use.
+// release releases the permits without waiting for the server.
 func (h *hold) release() {
 	for i, p := range slices.Backward(h.permits) {
 		h.unwatch[i]()

@@ -210,13 +210,6 @@ func wantRejection(t *testing.T, resp *http.Response, status int, code string) {
 	}
 }
 
-func wantLost(t *testing.T, err error) {
-	t.Helper()
-	if _, ok := errors.AsType[*client.LostError](err); !ok {
-		t.Fatalf("error = %v, want a LostError", err)
-	}
-}
-
 func wantErr(t testing.TB, got, want error) {
 	t.Helper()
 	if !errors.Is(got, want) {

@@ -9,6 +9,7 @@
 //	redirect.go  URLs in responses that would lead around the proxy
 //	hangup.go    how long a request outlives its caller
 //	settle.go    what a request costs: nothing, the usage in its response, or the estimate
+//	pause.go     the pause that an upstream asks for with a 429
 //	conn.go      the callers' connections: their number, how they end, and a timeout for a caller that stops reading
 //	body.go      the callers' bodies: a timeout for a caller that stops sending
 //	serve.go     listening and draining

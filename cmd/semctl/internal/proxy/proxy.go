@@ -41,8 +41,9 @@ type Config struct {
 	// These are passed to the semhttp.Limiter.
 	Wait           time.Duration
 	MaxBufferBytes int64
-	MaxPause       time.Duration
-	PauseGroup     bool
+
+	MaxPause   time.Duration // the longest pause that a response such as 429 can cause; 0 for none
+	PauseGroup bool          // such a pause stops only the request's group
 
 	CallerTimeout  time.Duration // how long a caller may stall, and how long its request may outlive it; positive
 	CancelOnHangUp bool          // a request ends with its caller, because the upstream then stops its work
@@ -57,7 +58,6 @@ type Proxy struct {
 	metrics  *metrics
 	checker  *checker
 
-	limiter  *semhttp.Limiter
 	limited  http.Handler // waits for the permits, and then calls admit
 	upstream *httputil.ReverseProxy
 
@@ -77,27 +77,26 @@ func New(config Config) *Proxy {
 	p.waitersAllowed, p.rejectWaiters = context.WithCancel(context.Background())
 	p.requestsAllowed, p.abortRequests = context.WithCancelCause(context.Background())
 	p.checker = newChecker(&p.config)
-	p.limiter = &semhttp.Limiter{
+	limiter := &semhttp.Limiter{
 		Client:         config.Client,
 		Limits:         p.limits,
 		Wait:           config.Wait,
 		MaxBufferBytes: config.MaxBufferBytes,
-		MaxPause:       config.MaxPause,
-		PauseGroup:     config.PauseGroup,
 		ErrorHandler:   p.reject,
 	}
-	p.limited = p.limiter.Handler(http.HandlerFunc(p.admit))
+	p.limited = limiter.Handler(http.HandlerFunc(p.admit))
 	p.upstream = p.newReverseProxy()
 	return p
 }
 
 // exchange is the state of one request and its response. Only the request's handler uses it.
 type exchange struct {
-	host        string       // as the caller has sent it
-	hangUp      *hangUpWatch // nil if the request is exempt
-	waitStart   time.Time    // zero unless the request is waiting
-	keepInDrain func() bool  // exempts the request from rejectWaiters
-	body        *callerBody  // nil until the request is forwarded, and if it has no body
+	host        string          // as the caller has sent it
+	hangUp      *hangUpWatch    // nil if the request is exempt
+	waitStart   time.Time       // zero unless the request is waiting
+	keepInDrain func() bool     // exempts the request from rejectWaiters
+	body        *callerBody     // nil until the request is forwarded, and if it has no body
+	options     []client.Option // of the first limit; all limits have the same group and estimate
 	meter       meter
 }
 
@@ -233,7 +232,7 @@ func (p *Proxy) limits(r *http.Request) ([]semhttp.Limit, error) {
 		limits[i].Options = slices.Concat(label, limit.Options, options)
 	}
 
-	exchangeOf(r).meter.options = limits[0].Options
+	exchangeOf(r).options = limits[0].Options
 	return limits, nil
 }
 

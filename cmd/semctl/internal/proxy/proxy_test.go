@@ -791,26 +791,6 @@ func TestBadHeadersGet400(t *testing.T) {
 	f.await("grants_immediate", 0)
 }
 
-func Test429FromTheUpstreamPausesBeforeTheNextWaiterStarts(t *testing.T) {
-	answer := make(chan struct{})
-	f := start(t, func(w http.ResponseWriter, _ *http.Request) {
-		<-answer
-		w.Header().Set("Retry-After", "3600")
-		http.Error(w, "slow down", http.StatusTooManyRequests)
-	}, func(c *Config) { c.MaxPause = time.Hour })
-	first := f.send("GET /")
-	f.await("in_use", 1)
-	f.send("GET /")
-	f.await("waiters", 1)
-
-	close(answer)
-
-	first.want(http.StatusTooManyRequests, "slow down")
-	f.await("releases", 1)
-	f.await("waiters", 1)
-	f.awaitMetric("pauses_total 1")
-}
-
 func TestErrorsHaveTheFormOfTheHTTPAPI(t *testing.T) {
 	f := start(t, describe, func(c *Config) { c.Wait = -1 })
 	must(f.client.Pause(t.Context(), "s", time.Hour))

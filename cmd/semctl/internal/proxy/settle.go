@@ -16,9 +16,8 @@ type meter struct {
 	// transport may set it on another goroutine.
 	connected atomic.Bool
 
-	options []client.Option // of the request's first limit; all limits have the same estimate
-	status  int             // of the upstream's response; 0 without one
-	usage   *usage.Scanner  // nil without Config.CostFromUsage, and for a response that cannot have a usage
+	status int            // of the upstream's response; 0 without one
+	usage  *usage.Scanner // nil without Config.CostFromUsage, and for a response that cannot have a usage
 }
 
 // meterRequest returns the request to send to the upstream in place of out.
@@ -67,7 +66,7 @@ func (p *Proxy) settle(r *http.Request) {
 	}
 
 	// A stream that has reported only its prompt can raise the estimate, but not lower it.
-	if final || tokens > client.DemandOf(ex.meter.options...).Cost {
+	if final || tokens > client.DemandOf(ex.options...).Cost {
 		settleAll(r, tokens)
 	}
 }

@@ -162,14 +162,7 @@ func (p *Proxy) modifyResponse(resp *http.Response) error {
 	closeIfBodyIsUnread(resp.Header, resp.Request)
 	resp.Body = &upstreamBody{ReadCloser: resp.Body, proxy: p, request: resp.Request, usage: scanner}
 
-	pause, err := p.limiter.ObserveResponse(resp)
-	if err != nil {
-		p.warnings.Warn("cannot pause as the upstream asks", "error", err)
-	}
-	if pause > 0 {
-		p.metrics.pauses.Inc()
-		p.warnings.Log(slog.LevelInfo, "paused as the upstream asks", "", "status", resp.StatusCode, "duration", pause)
-	}
+	p.pauseIfAsked(resp)
 	return p.rewriteRedirects(resp)
 }
 

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log"
+	"net/http"
 	"os"
 	"os/exec"
 	"time"
@@ -19,6 +21,8 @@ import (
 var (
 	_ = errors.Is
 	_ = fmt.Println
+	_ = http.Get
+	_ = io.Copy
 	_ time.Duration
 )
 
