@@ -22,6 +22,7 @@ import (
 type acquireOptions struct {
 	limit     run.Limit
 	request   requestFlags
+	persist   bool
 	showSlots bool
 }
 
@@ -38,7 +39,7 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 		Example:           "  semctl acquire reboot --holder host-7 --persist --wait 5m",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := opts.request.validate(cmd); err != nil {
+			if err := opts.validate(cmd); err != nil {
 				return err
 			}
 			opts.limit.Name = args[0]
@@ -50,8 +51,19 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 	define(flags, &opts.limit.Capacity, "capacity", "", intAtLeast(1), "limit the semaphore to `n` permits, and create it if necessary")
 	define(flags, &opts.limit.Permits, "permits", "1", intAtLeast(1), "acquire `n` permits at once")
 	opts.request.define(flags, "0s")
+	flags.BoolVar(&opts.persist, "persist", false, "never expire; requires --holder")
 	flags.BoolVar(&opts.showSlots, "slots", false, "print all slots, not only the first")
 	return cmd
+}
+
+func (opts *acquireOptions) validate(cmd *cobra.Command) error {
+	if opts.persist && opts.request.holder == "" {
+		return errors.New("--persist requires --holder, so that you can release the permit later")
+	}
+	if err := opts.request.validate(); err != nil {
+		return err
+	}
+	return conflicts(cmd, "lease", "persist")
 }
 
 func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *printer) error {
@@ -60,6 +72,9 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 
 	options := append(opts.request.options(), opts.limit.Options()...)
 	options = append(options, client.Wait(opts.request.wait))
+	if opts.persist {
+		options = append(options, client.Persist())
+	}
 
 	p, err := c.Acquire(ctx, opts.limit.Name, options...)
 	noPermit, refused := errors.AsType[*client.NoPermitError](err)
@@ -138,7 +153,6 @@ type requestFlags struct {
 	cost       int64
 	wait       time.Duration
 	lease      time.Duration
-	persist    bool
 	holder     string
 	fresh      bool
 	label      string
@@ -158,17 +172,13 @@ func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
 	flags.StringVar(&r.group, "group", "", "`name` of the tenant; groups share the permits fairly")
 	define(flags, &r.priority, "priority", "", durationAtLeast(0), "head start in the group's queue, as a `time` of up to 24h")
 	define(flags, &r.maxWaiters, "max-waiters", "", intAtLeast(1), "do not wait if the group already has `n` waiters")
-	flags.BoolVar(&r.persist, "persist", false, "never expire; requires --holder")
 }
 
-func (r *requestFlags) validate(cmd *cobra.Command) error {
-	switch {
-	case r.persist && r.holder == "":
-		return errors.New("--persist requires --holder, so that you can release the permit later")
-	case r.fresh && r.holder == "":
+func (r *requestFlags) validate() error {
+	if r.fresh && r.holder == "" {
 		return errors.New("--fresh requires --holder")
 	}
-	return conflicts(cmd, "lease", "persist")
+	return nil
 }
 
 // options converts all flags but --wait, which run shares between its semaphores.
@@ -191,9 +201,6 @@ func (r *requestFlags) options() []client.Option {
 	}
 	if r.lease != 0 {
 		options = append(options, client.Lease(r.lease))
-	}
-	if r.persist {
-		options = append(options, client.Persist())
 	}
 	if r.fresh {
 		options = append(options, client.Takeover())

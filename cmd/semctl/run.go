@@ -44,12 +44,11 @@ The exit status is that of the command, or:
    75  no permit available    127  command not found`
 
 type runOptions struct {
-	command       []string // the command and its arguments; empty with --keep
+	command       []string // the command and its arguments
 	limits        limitFlags
 	request       requestFlags
 	runner        run.Config // the fields that flags set directly; runnerConfig adds the others
 	try           bool
-	keep          bool
 	onUnavailable string // "fail" or "run"
 }
 
@@ -95,8 +94,6 @@ func newRunCommand(a *app) *cobra.Command {
 	flags.SetInterspersed(false) // flags after the command's name belong to that command
 	opts.limits.define(a, cmd)
 	opts.request.define(flags, "5m")
-	flags.Lookup("persist").Usage += " and --keep" // the shared help text ends in "requires --holder"
-	flags.BoolVar(&opts.keep, "keep", false, "instead of running a command, print the permit as shell variables and leave it held")
 	flags.BoolVar(&opts.try, "try", false, "do not wait; same as --wait 0")
 	define(flags, &opts.runner.UntilReady, "until-ready", "", run.ParseProbe,
 		"release the permit when the command answers at this `URL`, and let it run on")
@@ -128,32 +125,20 @@ func newWatchdogCommand() *cobra.Command {
 func (opts *runOptions) validate(cmd *cobra.Command) error {
 	lease := opts.request.lease
 	switch {
-	case !opts.keep && len(opts.command) == 0:
+	case len(opts.command) == 0:
 		return errors.New("missing the command to run")
-	case opts.keep && len(opts.command) > 0:
-		return errors.New("--keep does not take a command")
-	case opts.keep && opts.failsOpen():
-		return errors.New("--on-unavailable run requires a command, so it does not work with --keep")
 	case opts.runner.FailOpenDelay > 0 && !opts.failsOpen():
 		return errors.New("--unavailable-delay requires --on-unavailable run")
 	case cmd.Flags().Changed("ready-timeout") && opts.runner.UntilReady == nil:
 		return errors.New("--ready-timeout requires --until-ready")
-	case opts.request.persist && !opts.keep:
-		return errors.New("--persist requires --keep, because a crashed job would never release its permit")
 	case lease != 0 && opts.runner.Grace > run.MaxGrace(lease):
 		return fmt.Errorf("--grace must be at most %v with a lease of %v", run.MaxGrace(lease), lease)
 	}
 
-	if err := opts.request.validate(cmd); err != nil {
+	if err := opts.request.validate(); err != nil {
 		return err
 	}
-	if err := conflicts(cmd, "try", "wait"); err != nil {
-		return err
-	}
-	if err := conflicts(cmd, "keep", "until-ready"); err != nil {
-		return err
-	}
-	return conflicts(cmd, "keep", "at-least")
+	return conflicts(cmd, "try", "wait")
 }
 
 func (opts *runOptions) failsOpen() bool { return opts.onUnavailable == "run" }
@@ -164,7 +149,7 @@ func (opts *runOptions) runnerConfig(limits []run.Limit) run.Config {
 	if opts.try {
 		request.wait = 0
 	}
-	if request.label == "" && !opts.keep {
+	if request.label == "" {
 		request.label = filepath.Base(opts.command[0]) // omit the arguments, which may contain secrets
 	}
 
@@ -175,11 +160,7 @@ func (opts *runOptions) runnerConfig(limits []run.Limit) run.Config {
 	cfg.Group = request.group
 	cfg.HasCost = request.cost != 0
 	cfg.Takeover = request.fresh
-	cfg.Options = request.options()
-	if !opts.keep {
-		// Two jobs with the same --holder would otherwise share one permit.
-		cfg.Options = append(cfg.Options, client.Exclusive())
-	}
+	cfg.Options = append(request.options(), client.Exclusive()) // or two jobs with the same --holder would share one permit
 	return cfg
 }
 
@@ -193,12 +174,7 @@ func (opts *runOptions) run(limits []run.Limit, servers client.Config, out *prin
 	}
 	defer runner.Close()
 
-	var status int
-	if opts.keep {
-		status, err = runner.Keep(func(permits []*client.Permit) error { return printKept(out, permits) })
-	} else {
-		status, err = runner.Run(opts.command)
-	}
+	status, err := runner.Run(opts.command)
 	return opts.exitErrorFor(status, err)
 }
 
@@ -232,30 +208,6 @@ func (opts *runOptions) exitErrorFor(status int, err error) error {
 		err = fmt.Errorf("%w (add --capacity N after its --sem to create it)", err)
 	}
 	return withStatus(err)
-}
-
-// printKept prints the permits of --keep.
-func printKept(out *printer, permits []*client.Permit) error {
-	if out.json {
-		for _, p := range permits {
-			if err := out.printJSON(object{{"semaphore", p.Name()}}.with(wireGrant(p))); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-
-	// The output is meant for the shell's eval. Quote the names and the holder IDs, which can contain any
-	// character.
-	lines := run.PermitEnv(permits)
-	for i, pair := range lines {
-		name, value, _ := strings.Cut(pair, "=")
-		if strings.HasPrefix(name, "SEM_NAME") || strings.HasPrefix(name, "SEM_HOLDER") {
-			lines[i] = name + "=" + shellQuote(value)
-		}
-	}
-	_, err := fmt.Fprintln(out.stdout, strings.Join(lines, "\n"))
-	return err
 }
 
 // parseSignal accepts TERM, SIGTERM or 15.

@@ -18,11 +18,11 @@ import (
 
 const examples = "../../examples/"
 
-// TestSemctlExampleCommandLines runs every "semctl run" in the examples, with "true" as the job.
+// TestSemctlExampleCommandLines runs every semctl command in the examples, with "true" as the job.
 func TestSemctlExampleCommandLines(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
-	pattern := regexp.MustCompile(`(semctl run --.*?)(\s-- |\s>)`)
+	pattern := regexp.MustCompile(`(semctl (?:run --|acquire |release ).*?)(\s-- |\s>)`)
 	for _, file := range []string{"cron/crontab", "systemd/report.service", "ci/github.yaml", "ci/gitlab.yaml", "kubernetes/cache-loader.yaml"} {
 		text := strings.ReplaceAll(string(must(os.ReadFile(examples+file))), "\\\n", " ")
 		text = strings.ReplaceAll(text, "$(cat /etc/machine-id)", "host-1")
@@ -33,7 +33,7 @@ func TestSemctlExampleCommandLines(t *testing.T) {
 		}
 		for _, m := range matches {
 			line := m[1]
-			if !strings.Contains(line, "--keep") {
+			if strings.HasPrefix(line, "semctl run") {
 				line += " -- true"
 			}
 			command(t, s.Addr, line).start().wantExit(0)

@@ -133,8 +133,7 @@ func (r *Runner) endAll(held claims, f endFunc) {
 // abandon is the endFunc for a job that has not started. It releases the permit at the cost 0, unless another process
 // may be working under the same grant. A release would then let one job too many in.
 func (r *Runner) abandon(ctx context.Context, c *claim) {
-	otherMayUseIt := c.permit.Replayed() || r.cfg.Takeover
-	if !otherMayUseIt {
+	if !r.cfg.Takeover {
 		c.permit.Settle(0)
 		c.release(ctx, time.Now())
 		return

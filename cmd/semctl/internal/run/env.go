@@ -11,9 +11,9 @@ import (
 	"github.com/semserver/semserver/internal/resp"
 )
 
-// PermitEnv describes permits as NAME=value pairs. The names end in _1 for the first permit, _2 for the second, and so
+// permitEnv describes permits as NAME=value pairs. The names end in _1 for the first permit, _2 for the second, and so
 // on. The first permit also has the names without a number. A placeholder has only SEM_NAME.
-func PermitEnv(permits []*client.Permit) []string {
+func permitEnv(permits []*client.Permit) []string {
 	env := describe(permits[0], "")
 	for i, p := range permits {
 		env = append(env, describe(p, fmt.Sprint("_", i+1))...)
@@ -35,7 +35,7 @@ func describe(p *client.Permit, suffix string) []string {
 	)
 }
 
-// jobEnv returns the job's environment: that of semctl, plus PermitEnv and any SEM_COST_FILE. It omits
+// jobEnv returns the job's environment: that of semctl, plus permitEnv and any SEM_COST_FILE. It omits
 // semctl's passwords. It also omits inherited SEM_ variables, which describe other permits if this semctl is
 // itself the job of a "semctl run".
 func jobEnv(permits []*client.Permit, costFile *os.File) []string {
@@ -49,7 +49,7 @@ func jobEnv(permits []*client.Permit, costFile *os.File) []string {
 	if costFile != nil {
 		env = append(env, "SEM_COST_FILE="+costFile.Name())
 	}
-	return append(env, PermitEnv(permits)...)
+	return append(env, permitEnv(permits)...)
 }
 
 // withoutLogins removes the users and passwords from a list of addresses. An invalid list becomes

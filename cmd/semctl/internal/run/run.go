@@ -140,27 +140,3 @@ func (r *Runner) Run(args []string) (status int, err error) {
 	r.finish(release)
 	return status, nil
 }
-
-// Keep acquires the permits, passes them to announce, and leaves them held. If announce fails, Keep gives them up,
-// because the user may not know their holder IDs. The results are like those of Run.
-func (r *Runner) Keep(announce func([]*client.Permit) error) (status int, err error) {
-	held, status, err := r.acquire()
-	if held == nil {
-		return status, err
-	}
-
-	err = announce(held.permits())
-	if err == nil {
-		err = held.check() // announce can block for a long time
-	}
-	if err != nil {
-		r.endAll(held, r.abandon)
-		return 0, err
-	}
-
-	for _, c := range held {
-		_, detachErr := c.permit.Detach()
-		err = errors.Join(err, detachErr)
-	}
-	return 0, err
-}
