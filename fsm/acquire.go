@@ -188,7 +188,10 @@ func (s *State) reacquire(sem *semState, g *grant, req *semaphore.Acquire) semap
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
 			"this holder has %d permits under token %d, not %d", g.permits(), g.token, req.Permits))
 	}
-	if req.NewToken {
+
+	// FRESH from the grant's own owner is a retry or a late copy. A new token would fence that owner off.
+	fromOwner := req.Owner != "" && req.Owner == g.owner()
+	if req.NewToken && !fromOwner {
 		return s.reissue(sem, g, req)
 	}
 

@@ -342,7 +342,7 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 	if int64(len(g.slots)) != q.Permits || g.group != q.Group {
 		return code(semaphore.CodeConflict)
 	}
-	if !q.NewToken {
+	if !q.NewToken || (g.owner != "" && g.owner == q.Owner) {
 		g.ticket, g.revokeAt = semaphore.Ticket{}, 0
 		return semaphore.Reply{Value: m.describe(s, g, t, true)}
 	}

@@ -55,6 +55,7 @@ type Acquire struct {
 	//
 	// A wait or grant stores the Owner of the request that created it, or that last replaced it. No reply reveals the
 	// stored Owner. A later Acquire with a different, non-empty Owner gets ErrHolderInUse, unless it sets NewToken.
+	// One with the same, non-empty Owner gets a replay of the grant, even if it sets NewToken.
 	Owner string
 
 	Group      string        // "" is a group like any other

@@ -183,7 +183,7 @@ paths:
                 wait_ms: {type: integer, format: int64, description: "How long to wait in the queue."}
                 capacity: {type: integer, format: int64, description: "The most permits that may be in use, unless an operator has set the capacity. Creates the semaphore if it does not exist."}
                 label: {type: string}
-                fresh: {type: boolean, description: "Reissues an existing grant with a new token."}
+                fresh: {type: boolean, description: "Reissues an existing grant with a new token, unless the request names the owner of that grant."}
                 group: {type: string}
                 priority_ms: {type: integer, format: int64}
                 max_waiters: {type: integer, format: int64}

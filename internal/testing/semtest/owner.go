@@ -15,6 +15,7 @@ func ownerCases() []testCase {
 		{"OwnerCannotUseAHolderWithoutOwner", ownerCannotUseAHolderWithoutOwner},
 		{"RequestWithoutOwnerMatchesAnyOwner", requestWithoutOwnerMatchesAnyOwner},
 		{"FreshTakesOverTheGrant", freshTakesOverTheGrant},
+		{"FreshFromTheOwnerIsAReplay", freshFromTheOwnerIsAReplay},
 		{"FreshTakesOverTheWait", freshTakesOverTheWait},
 		{"OwnerRestrictsOnlyTheCancelOfAPosition", ownerRestrictsOnlyTheCancelOfAPosition},
 		{"OwnerIsNotListed", ownerIsNotListed},
@@ -118,6 +119,20 @@ func freshTakesOverTheGrant(s *sem) {
 	s.wantLargerToken(old, fresh)
 	s.wantInUse("p1", "a")
 	equal(s, "release by the new owner", s.releaseAs("p2", "a"), 1)
+}
+
+func freshFromTheOwnerIsAReplay(s *sem) {
+	s.create(1)
+	for _, owner := range []string{"p1", "p2"} { // p1 gets a new grant, and p2 takes it over
+		request := semaphore.Acquire{Holder: "a", Owner: owner, NewToken: true}
+		first := s.grant(request)
+		equal(s, "first copy replayed", first.Replayed, false)
+
+		late := s.grant(request)
+		equal(s, "late copy replayed", late.Replayed, true)
+		equal(s, "token", late.Token, first.Token)
+		equal(s, "check", s.check(first), 1)
+	}
 }
 
 func freshTakesOverTheWait(s *sem) {

@@ -115,8 +115,12 @@ local function acquire_again(grant, request)
     return 'grant', describe_again(grant, grant.origin == Record.REISSUED)
   end
 
+  -- FRESH from the grant's own owner is a retry or a late copy. A new token would fence that owner off.
+  local from_owner = request.owner ~= '' and request.owner == grant.owner
+  local takes_over = request.fresh and not from_owner
+
   -- A raw holder gets its first token here.
-  if request.fresh or grant.origin == Record.RAW then
+  if takes_over or grant.origin == Record.RAW then
     local message = Leases.request_error(request.lease_ms)
     if message then
       return 'error', message
