@@ -40,16 +40,16 @@ func info(conn *resptest.Conn, key string) (map[string]int64, error) {
 	return resptest.Numbers(reply), nil
 }
 
-// addWaiters opens one connection per waiter, and sends its blocking acquire. key returns the semaphore of waiter i.
+// addWaiters opens one connection per waiter, and sends its blocking acquire.
 // The connections are closed when the measurement ends.
-func (b *bench) addWaiters(addr string, key func(i int) string) error {
+func (b *bench) addWaiters(addr, key string) error {
 	for i := range b.waiters {
 		conn, err := resptest.Dial(addr)
 		if err != nil {
 			return err
 		}
 		b.t.Cleanup(func() { conn.Close() })
-		if err := conn.Send("SEM.ACQUIRE", key(i), "HOLDER", holderID(i), "WAIT", hourMillis); err != nil {
+		if err := conn.Send("SEM.ACQUIRE", key, "HOLDER", holderID(i), "WAIT", hourMillis); err != nil {
 			return err
 		}
 	}
@@ -70,18 +70,13 @@ func awaitWaiters(conn *resptest.Conn, key string, n int64) error {
 	return fmt.Errorf("queue did not reach %d waiters within %v", n, resptest.Timeout)
 }
 
-// expectNoError returns an error if the request has failed, or the reply is an error.
-func expectNoError(reply any, err error) error {
+// expectSuccess rejects errors, and also null and 0, by which a command says that it had no effect.
+func expectSuccess(reply any, err error) error {
+	if err != nil {
+		return err
+	}
 	if rejected, ok := reply.(resptest.Error); ok {
 		return rejected
-	}
-	return err
-}
-
-// expectSuccess is like expectNoError, but also rejects null and 0, by which a command says that it had no effect.
-func expectSuccess(reply any, err error) error {
-	if err := expectNoError(reply, err); err != nil {
-		return err
 	}
 	if reply == nil || reply == int64(0) {
 		return fmt.Errorf("got %v", reply)
@@ -119,9 +114,4 @@ func expectString(reply any, err error) error {
 	default:
 		return fmt.Errorf("got %v, want a string", reply)
 	}
-}
-
-// createIdleSemaphores creates as many semaphores as -idle says.
-func (b *bench) createIdleSemaphores(conn *resptest.Conn) error {
-	return pipeline(conn, b.idle, func(i int) []any { return []any{"SEM.CREATE", i, 1} }, expectString)
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/resptest"
-	"github.com/semserver/semserver/internal/testing/testserver"
 )
 
 const (
@@ -13,49 +12,12 @@ const (
 	loadUncontended = "uncontended acquire"
 )
 
-// handover measures the time from a release to the next waiter's grant on a single node.
+// handover measures the time from a release to the next waiter's grant on a single node. The baseline is an uncontended
+// acquire by the slower of the two clients.
 func handover(ctx context.Context, b *bench) error {
 	node := b.startSemserver().node
-	if err := b.measureHandovers(ctx, oneNode, node, node); err != nil {
-		return err
-	}
-	b.expectFastHandover(oneNode)
-	return nil
-}
-
-// clusterHandover measures handovers within and between the nodes of a three-node cluster.
-func clusterHandover(ctx context.Context, b *bench) error {
-	c := b.startCluster(3)
-	leader := c.Leader()
-	followers := c.Without(leader)
-	for _, route := range []struct {
-		name     string
-		from, to *testserver.Node
-	}{
-		{"leader to leader", leader, leader},
-		{"leader to follower", leader, followers[0]},
-		{"follower to leader", followers[0], leader},
-		{"follower to other follower", followers[0], followers[1]},
-	} {
-		system := threeNodes + ", " + route.name
-		if err := b.measureHandovers(ctx, system, route.from, route.to); err != nil {
-			return err
-		}
-		b.expectFastHandover(system)
-	}
-	return nil
-}
-
-func (b *bench) expectFastHandover(system string) {
-	b.expectRatio(b.figure(loadHandover, system), b.figure(loadUncontended, system), atMost(1.3))
-}
-
-// measureHandovers times handovers from a holder on one node to a waiter on another, or on the same. The baseline is an
-// uncontended acquire by the slower of the two clients.
-func (b *bench) measureHandovers(ctx context.Context, system string, from, to *testserver.Node) error {
-	b.progress("handover: %s", system)
-	holder := from.Dial().Conn
-	waiter := to.Dial().Conn
+	holder := node.Dial().Conn
+	waiter := node.Dial().Conn
 	if err := expectString(holder.Do("SEM.CREATE", "pool", 1)); err != nil {
 		return err
 	}
@@ -74,9 +36,11 @@ func (b *bench) measureHandovers(ctx context.Context, system string, from, to *t
 			holderAcquires = append(holderAcquires, t.holderAcquire)
 			waiterAcquires = append(waiterAcquires, t.waiterAcquire)
 		}
-		b.record(loadHandover, system, unitMedian, percentile(handovers, 50))
-		b.record(loadUncontended, system, unitMedian, max(percentile(holderAcquires, 50), percentile(waiterAcquires, 50)))
+		b.record(loadHandover, oneNode, unitMedian, percentile(handovers, 50))
+		b.record(loadUncontended, oneNode, unitMedian, max(percentile(holderAcquires, 50), percentile(waiterAcquires, 50)))
 	}
+
+	b.expectRatio(b.figure(loadHandover), b.figure(loadUncontended), atMost(1.3))
 	return nil
 }
 

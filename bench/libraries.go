@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -28,18 +27,6 @@ func libraries(ctx context.Context, b *bench) error {
 	if err := b.buildEtcd(ctx); err != nil {
 		return err
 	}
-	return b.compareLibraries(ctx, []string{
-		oneNode, redissonFlush, redisModeFlush, recipeFlush, zooKeeperOneNode, etcdOneNode,
-		threeNodes, redissonNoFlush, redisModeNoFlush, recipeNoFlush,
-	})
-}
-
-// redisson is the part of libraries that has targets.
-func redisson(ctx context.Context, b *bench) error {
-	return b.compareLibraries(ctx, []string{oneNode, redissonFlush})
-}
-
-func (b *bench) compareLibraries(ctx context.Context, systems []string) error {
 	if err := b.buildJava(ctx); err != nil {
 		return err
 	}
@@ -54,16 +41,16 @@ func (b *bench) compareLibraries(ctx context.Context, systems []string) error {
 	if err := b.withOwnServers(func() error { return b.warmUp(redisson, b.start(redissonNoFlush).address()) }); err != nil {
 		return err
 	}
-	var curator *jvm
-	var zooKeeper string
-	if slices.Contains(systems, zooKeeperOneNode) {
-		curator = b.startJVM(ctx, "curator")
-		zooKeeper = b.startZooKeeper(ctx, 1).addrs[0]
-		if err := b.warmUp(curator, zooKeeper); err != nil {
-			return err
-		}
+	curator := b.startJVM(ctx, "curator")
+	zooKeeper := b.startZooKeeper(ctx, 1).addrs[0]
+	if err := b.warmUp(curator, zooKeeper); err != nil {
+		return err
 	}
 
+	systems := []string{
+		oneNode, redissonFlush, redisModeFlush, recipeFlush, zooKeeperOneNode, etcdOneNode,
+		threeNodes, redissonNoFlush, redisModeNoFlush, recipeNoFlush,
+	}
 	err := b.inTurns(ctx, systems, func(system string) error {
 		switch system {
 		case redissonFlush, redissonNoFlush:

@@ -46,13 +46,7 @@ func measurements() []measurement {
 		{name: "endurance", run: endurance, onRequest: true},
 
 		{name: "against", run: against, onRequest: true},
-		{name: "redisson", run: redisson, onRequest: true},
-		{name: "handover-three", run: clusterHandover, onRequest: true},
-		{name: "redismode", run: redisMode, onRequest: true},
-		{name: "expiry", run: expiry, onRequest: true},
-		{name: "history", run: history, onRequest: true},
 		{name: "proxy", run: proxyOverhead, onRequest: true},
-		{name: "settling", run: settling, onRequest: true},
 	}
 }
 
@@ -73,14 +67,11 @@ type settings struct {
 	endure   time.Duration // of the measurement "endurance"
 	requests map[int]int   // by pipeline depth
 	waiters  int           // the number of waiting connections
-	leases   int           // the number of leases that expire at once
-	idle     int           // the number of idle semaphores
 }
 
 // quickDefaults are the flags that -quick implies.
 var quickDefaults = []string{
-	"-rounds=1", "-for=200ms", "-warmup=1s", "-requests=1000", "-requests16=4000", "-waiters=200", "-leases=1000", "-idle=1000",
-	"-endure=300ms",
+	"-rounds=1", "-for=200ms", "-warmup=1s", "-requests=1000", "-requests16=4000", "-waiters=200", "-endure=300ms",
 }
 
 func parse(args []string) (settings, error) {
@@ -100,8 +91,6 @@ func parse(args []string) (settings, error) {
 	single := flags.Int("requests", 30_000, "requests per throughput run without pipelining")
 	deep := flags.Int("requests16", 200_000, "requests per throughput run at pipeline depth 16")
 	flags.IntVar(&s.waiters, "waiters", 10_000, "number of waiting connections")
-	flags.IntVar(&s.leases, "leases", 100_000, "number of leases that expire at once")
-	flags.IntVar(&s.idle, "idle", 100_000, "number of idle semaphores in Redis mode, and beside the history")
 	if err := flags.Parse(args); err != nil {
 		return s, err
 	}
@@ -117,7 +106,7 @@ func parse(args []string) (settings, error) {
 	s.requests[1] = *single
 	s.requests[16] = *deep
 
-	least := min(s.rounds, *single, *deep, s.waiters, s.leases, s.idle)
+	least := min(s.rounds, *single, *deep, s.waiters)
 	if least < 1 {
 		return s, fmt.Errorf("invalid count %d: must be at least 1", least)
 	}

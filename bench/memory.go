@@ -112,7 +112,7 @@ func (b *bench) waiterBytes() (int64, error) {
 		return 0, err
 	}
 
-	if err := b.addWaiters(s.address(), oneKey); err != nil {
+	if err := b.addWaiters(s.address(), "pool"); err != nil {
 		return 0, err
 	}
 	if err := awaitWaiters(s.conn, "pool", int64(b.waiters)); err != nil {

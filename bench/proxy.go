@@ -52,7 +52,12 @@ func proxyOverhead(ctx context.Context, b *bench) error {
 	limitedProxy := exec.CommandContext(ctx, b.semctl, "proxy", "--addr", s.address(), "--listen", limitedAddr,
 		"--upstream", upstream.URL, "--sem", "llm", "--capacity", "32")
 	for _, cmd := range []*exec.Cmd{plainProxy, limitedProxy} {
-		if _, err := b.startProxy(cmd); err != nil {
+		p, err := process.Start(cmd, func(line string) bool { return strings.Contains(line, "listening") })
+		if err != nil {
+			return err
+		}
+		b.t.Cleanup(p.Kill)
+		if err := p.AwaitReady(); err != nil {
 			return err
 		}
 	}
@@ -62,16 +67,6 @@ func proxyOverhead(ctx context.Context, b *bench) error {
 		return err
 	}
 	return b.compareProxies(ctx, "back to back", 50, c, plainAddr, limitedAddr)
-}
-
-// startProxy starts a proxy for the rest of the measurement, and waits until it listens.
-func (b *bench) startProxy(cmd *exec.Cmd) (*process.Process, error) {
-	p, err := process.Start(cmd, func(line string) bool { return strings.Contains(line, "listening") })
-	if err != nil {
-		return nil, err
-	}
-	b.t.Cleanup(p.Kill)
-	return p, p.AwaitReady()
 }
 
 // compareProxies measures requests that come in bursts of the given size.

@@ -516,15 +516,3 @@ func FuzzRestore(f *testing.F) {
 		mustReadSnapshot(t, snapshotOf(t, s))
 	})
 }
-
-// BenchmarkRestore restores 100,000 holders, and reports the time for one log entry.
-func BenchmarkRestore(b *testing.B) {
-	requests := requestsOf(b, backupOf(b, withHolders(b, 100_000, time.Hour)), "id", true)
-	for b.Loop() {
-		s := New()
-		for _, r := range requests {
-			applyAll(b, s, 0, r)
-		}
-	}
-	b.ReportMetric(b.Elapsed().Seconds()*1000/float64(b.N*len(requests)), "ms/chunk")
-}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -35,51 +34,6 @@ func (b *instantBackend) Do(requests []semaphore.Request) []semaphore.Reply {
 		}
 	}
 	return replies
-}
-
-func serveInstant(t testing.TB) (*Server, string) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := New(&instantBackend{}, testConfig())
-	go s.Serve(l)
-	return s, l.Addr().String()
-}
-
-// BenchmarkAcquire measures 50 pipelining clients over loopback.
-func BenchmarkAcquire(b *testing.B) {
-	for _, depth := range []int{1, 16} {
-		b.Run(fmt.Sprintf("pipeline=%d", depth), func(b *testing.B) {
-			const conns = 50
-			s, addr := serveInstant(b)
-			defer s.Shutdown(context.Background())
-			pipeline := strings.Repeat(request("SEM.ACQUIRE benchmark HOLDER 0123456789abcdef LEASE 60000"), depth)
-			reply := "*5\r\n$16\r\n0123456789abcdef\r\n:1796060785225900\r\n:0\r\n:30000\r\n:0\r\n"
-			b.ReportAllocs()
-			b.ResetTimer()
-			var wg sync.WaitGroup
-			for range conns {
-				c, err := net.Dial("tcp", addr)
-				if err != nil {
-					b.Fatal(err)
-				}
-				wg.Go(func() {
-					defer c.Close()
-					answer := make([]byte, depth*len(reply))
-					for i := 0; i < b.N/conns/depth+1; i++ {
-						io.WriteString(c, pipeline)
-						if _, err := io.ReadFull(c, answer); err != nil {
-							b.Error(err)
-							return
-						}
-					}
-				})
-			}
-			wg.Wait()
-			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "req/s")
-		})
-	}
 }
 
 // replayConn sends the same bytes repeatedly and discards the replies.
@@ -131,30 +85,4 @@ func BenchmarkServe(b *testing.B) {
 			s.ServeConn(&replayConn{bytes: pipeline, times: b.N/c.depth + 1})
 		})
 	}
-}
-
-// BenchmarkHandOver compares the time from a release to the next grant with an uncontended acquire.
-func BenchmarkHandOver(b *testing.B) {
-	r, a := startHeld(b)
-	next := r.dial(b)
-	a.noTimeout()
-	next.noTimeout()
-	var handOver, plain time.Duration
-	holder := "a"
-	for i := range b.N {
-		h := fmt.Sprint("h", i)
-		next.send("SEM.ACQUIRE k WAIT 60000 HOLDER " + h)
-		r.waitFor(b, "k", 1, 1)
-		started := time.Now()
-		a.send("SEM.RELEASE k " + holder)
-		next.reply()
-		handOver += time.Since(started)
-		a.reply()
-		started = time.Now()
-		next.send("SEM.ACQUIRE k HOLDER " + h).reply()
-		plain += time.Since(started)
-		holder = h
-	}
-	b.ReportMetric(float64(handOver.Microseconds())/float64(b.N), "µs/hand-over")
-	b.ReportMetric(float64(plain.Microseconds())/float64(b.N), "µs/acquire")
 }

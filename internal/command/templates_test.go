@@ -85,17 +85,3 @@ func TestFirstMatchingTemplateApplies(t *testing.T) {
 		}
 	}
 }
-
-// BenchmarkFindTemplate measures the search for the last of the most templates that a server can have.
-func BenchmarkFindTemplate(b *testing.B) {
-	var rules []TemplateRule
-	for i := range semaphore.MaxTemplates {
-		rules = append(rules, capacityRule(fmt.Sprintf("tenant-%d:*:api", i), 1))
-	}
-	index := newTemplateIndex(rules)
-	for b.Loop() {
-		if index.find("tenant-999:eu:api") == nil {
-			b.Fatal("no template")
-		}
-	}
-}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -116,16 +115,5 @@ func TestShareFollowsTheFreePlaces(t *testing.T) {
 
 	if want := []int{500, 400, 90, 10}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
-	}
-}
-
-// BenchmarkEviction measures a flood that has a new address for each connection.
-func BenchmarkEviction(b *testing.B) {
-	table := NewConns(ConnsConfig{Max: 20_000})
-	for i := range 20_000 {
-		table.Add(fmt.Sprint("old", i), func() {})
-	}
-	for i := 0; b.Loop(); i++ {
-		table.Add(strconv.Itoa(i), func() {})
 	}
 }

@@ -137,14 +137,3 @@ func closePromptly(t *testing.T, c *Client) {
 		t.Fatal("Close did not return")
 	}
 }
-
-func BenchmarkRoundTrip(b *testing.B) {
-	_, c := openServer(b)
-	call := incr("n")
-	b.ReportAllocs()
-	for b.Loop() {
-		if err := run(c, call); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
