@@ -20,6 +20,7 @@ require (
 
 require (
 	github.com/semserver/semserver v0.0.0
+	golang.org/x/sync v0.23.0
 	golang.org/x/sys v0.50.0
 )
 

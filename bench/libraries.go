@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 )
 
@@ -110,13 +109,16 @@ func (b *bench) javaTurn(system string, j *jvm, addr string) error {
 func (b *bench) recipeTurn(ctx context.Context, system string) error {
 	s := b.start(system)
 	for _, load := range threadLoads {
-		flags := []string{"--clients", fmt.Sprint(load.threads), "--capacity", fmt.Sprint(load.permits), "--hold", load.hold.String()}
-
+		sem, err := createSemaphore(s, load.permits)
+		if err != nil {
+			return err
+		}
 		// An acquire that never waits is one script instead of two commands.
 		if load.threads > load.permits {
-			flags = append(flags, "--wait", "1m")
+			sem = waitingRecipe(sem)
 		}
-		rate, err := b.timedLoad(ctx, s, b.duration, flags...)
+
+		rate, err := closedLoop{clients: load.threads, depth: 1, hold: load.hold}.runFor(ctx, s, sem, b.leadIn(), b.duration)
 		if err != nil {
 			return err
 		}

@@ -57,7 +57,6 @@ type settings struct {
 	publish  bool
 
 	binary  string // the path to semserver
-	semctl  string
 	against string // the path to another build of semserver
 	dir     string // for the servers' data
 
@@ -81,7 +80,6 @@ func parse(args []string) (settings, error) {
 	flags.BoolVar(&s.quick, "quick", false, "run every measurement briefly, to check that it works")
 	flags.BoolVar(&s.publish, "publish", false, "update "+publishedResults+", the performance page and the README")
 	flags.StringVar(&s.binary, "binary", "", "`path` to semserver (default: build it)")
-	flags.StringVar(&s.semctl, "semctl", "", "`path` to semctl (default: build it)")
 	flags.StringVar(&s.against, "against", "", "`path` to another semserver, for the measurement \"against\"")
 	flags.StringVar(&s.dir, "dir", "", "data `directory`, on the disk to measure (default: the system's temporary directory)")
 	flags.IntVar(&s.rounds, "rounds", 5, "`number` of rounds per measurement; the median is reported")
@@ -251,15 +249,11 @@ func (b *bench) measure(ctx context.Context, m measurement, origin report.Measur
 	return err
 }
 
-// build builds the binaries that no flag provides.
+// build builds semserver, unless -binary names one.
 func (b *bench) build() {
 	if b.binary == "" {
 		b.progress("building semserver")
 		b.binary = testserver.Build(b.t, "cmd/semserver")
-	}
-	if b.semctl == "" {
-		b.progress("building semctl")
-		b.semctl = testserver.Build(b.t, "cmd/semctl")
 	}
 }
 

@@ -1,40 +1,12 @@
 package main
 
 import (
-	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/resptest"
 )
-
-func TestParseBenchResult(t *testing.T) {
-	out := `{"elapsed_ms":59,"granted":1000,"per_second":16811.5,"refused":0,"errors":{},"servers":[]}`
-	if got, err := parseBenchResult([]byte(out)); got.Granted != 1000 || got.PerSecond != 16811.5 || err != nil {
-		t.Errorf("got %+v, %v, want 1000 grants at 16811.5", got, err)
-	}
-	for _, invalid := range []string{"", "not JSON", `{}`, `{"granted":1}`, `{"granted":"many"}`} {
-		if got, err := parseBenchResult([]byte(invalid)); err == nil {
-			t.Errorf("%q: got %+v, want an error", invalid, got)
-		}
-	}
-}
-
-// The page calls both "Redis recipe". We cannot import semctl's, because its package is internal.
-func TestRecipeIsThatOfSemctl(t *testing.T) {
-	const path = "../cmd/semctl/internal/bench/target.go"
-	source, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, script := range []string{recipeAcquire, recipeRelease} {
-		if !strings.Contains(string(source), "`"+script+"`") {
-			t.Errorf("%s lacks this script:%s", path, script)
-		}
-	}
-}
 
 func TestParseRejectsInvalidFlags(t *testing.T) {
 	for _, args := range [][]string{{"-rounds", "0"}, {"-requests16", "-1"}, {"-waiters", "0"}, {"-nonsense"}, {"-only", "hand"}, {"-quick", "-publish"}} {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 )
@@ -61,10 +60,15 @@ func (b *bench) peakUnderTraffic(ctx context.Context, p population, members int)
 		return 0, err
 	}
 
-	traffic := []string{"--clients", fmt.Sprint(connections), "--pipeline", "16", "--requests", fmt.Sprint(b.scaled(trafficRequests))}
+	traffic := closedLoop{clients: connections, depth: 16}
+	sem, err := createSemaphore(s, traffic.clients*traffic.depth)
+	if err != nil {
+		return 0, err
+	}
+
 	var errTraffic, errSnapshot error
 	var running sync.WaitGroup
-	running.Go(func() { _, errTraffic = b.semctlBench(ctx, s, traffic...) })
+	running.Go(func() { _, errTraffic = traffic.runCount(ctx, s, sem, b.scaled(trafficRequests)) })
 	running.Go(func() { errSnapshot = writeSnapshots(s.node) })
 	errRenew := forMembers(ctx, conns, 0, members, p.renew, expectSuccess)
 	running.Wait()

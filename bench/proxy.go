@@ -49,7 +49,8 @@ func proxyOverhead(ctx context.Context, b *bench) error {
 	plainProxy := exec.CommandContext(ctx, os.Args[0])
 	plainProxy.Env = append(os.Environ(), plainProxyVariable+"="+plainAddr+" "+upstream.URL)
 	limitedAddr := testserver.FreeAddr(b.t)
-	limitedProxy := exec.CommandContext(ctx, b.semctl, "proxy", "--addr", s.address(), "--listen", limitedAddr,
+	semctl := testserver.Build(b.t, "cmd/semctl")
+	limitedProxy := exec.CommandContext(ctx, semctl, "proxy", "--addr", s.address(), "--listen", limitedAddr,
 		"--upstream", upstream.URL, "--sem", "llm", "--capacity", "32")
 	for _, cmd := range []*exec.Cmd{plainProxy, limitedProxy} {
 		p, err := process.Start(cmd, func(line string) bool { return strings.Contains(line, "listening") })

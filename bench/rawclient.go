@@ -4,13 +4,14 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
 )
 
-// The List and ZSET recipe. A test checks that it is the one of "semctl bench --redis", which the closed loops use.
-// Its keys are the free permits, the holders and the last token.
+// The List and ZSET recipe. Its keys are the free permits, the holders and the last token.
 const (
 	recipeAcquire = `
 if not redis.call('RPOP', KEYS[1]) then return false end
@@ -50,48 +51,107 @@ func dialRaw(addr string) (*resp.Conn, error) {
 
 // createHolders creates a semaphore with a permit for each of count holders.
 func createHolders(s server, count int) ([]holder, error) {
+	sem, err := createSemaphore(s, count)
+	if err != nil {
+		return nil, err
+	}
+
+	holders := make([]holder, count)
+	for i := range holders {
+		holders[i].acquire = sem.acquire(nil, strconv.Itoa(i))
+		holders[i].release = sem.release(nil, strconv.Itoa(i))
+	}
+	return holders, nil
+}
+
+// encoder appends a command for a holder to buf.
+type encoder func(buf []byte, holder string) []byte
+
+// rawSemaphore has the commands for one semaphore, of semserver or of the recipe.
+type rawSemaphore struct {
+	key     string
+	acquire encoder
+	confirm encoder // completes an acquire that takes two commands; otherwise nil
+	release encoder
+	remove  []any // deletes the semaphore with its holders
+}
+
+// createSemaphore creates a semaphore with a random name. Its acquires do not wait.
+func createSemaphore(s server, capacity int) (rawSemaphore, error) {
+	key := rand.Text()[:8]
+	if s.isRedis() {
+		return createRecipe(s, key, capacity)
+	}
+
+	if _, err := call(s, "SEM.CREATE", key, capacity); err != nil {
+		return rawSemaphore{}, err
+	}
+	return rawSemaphore{
+		key: key,
+		acquire: func(buf []byte, holder string) []byte {
+			return resp.Append(buf, "SEM.ACQUIRE", key, "HOLDER", holder, "LEASE", leaseMillis)
+		},
+		release: func(buf []byte, holder string) []byte {
+			return resp.Append(buf, "SEM.RELEASE", key, holder)
+		},
+		remove: []any{"SEM.DELETE", key, "FORCE"},
+	}, nil
+}
+
+func createRecipe(s server, key string, capacity int) (rawSemaphore, error) {
+	acquire, err := call(s, "SCRIPT", "LOAD", recipeAcquire)
+	if err != nil {
+		return rawSemaphore{}, err
+	}
+	release, err := call(s, "SCRIPT", "LOAD", recipeRelease)
+	if err != nil {
+		return rawSemaphore{}, err
+	}
+
+	permits := key + ":permits"
+	holders := key + ":holders"
+	token := key + ":token"
+	fill := append([]any{"RPUSH", permits}, slices.Repeat([]any{"p"}, capacity)...)
+	if _, err := call(s, fill...); err != nil {
+		return rawSemaphore{}, err
+	}
+
+	return rawSemaphore{
+		key: key,
+		acquire: func(buf []byte, holder string) []byte {
+			return resp.Append(buf, "EVALSHA", acquire, 3, permits, holders, token, holder, leaseMillis)
+		},
+		release: func(buf []byte, holder string) []byte {
+			return resp.Append(buf, "EVALSHA", release, 2, permits, holders, holder)
+		},
+		remove: []any{"DEL", permits, holders, token},
+	}, nil
+}
+
+// waitingRecipe makes the acquires of a recipe wait. A script cannot block, so each is a BRPOP and then a ZADD.
+func waitingRecipe(sem rawSemaphore) rawSemaphore {
+	sem.acquire = func(buf []byte, _ string) []byte {
+		return resp.Append(buf, "BRPOP", sem.key+":permits", 0)
+	}
+	sem.confirm = func(buf []byte, holder string) []byte {
+		return resp.Append(buf, "ZADD", sem.key+":holders", time.Now().UnixMilli()+leaseMillis, holder)
+	}
+	return sem
+}
+
+// call sends one command on a connection of its own. It returns an error reply as an error.
+func call(s server, command ...any) (any, error) {
 	conn, err := dialRaw(s.address())
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
 
-	key := rand.Text()[:8]
-	if s.isRedis() {
-		return createRecipeHolders(conn, key, count)
+	reply, err := conn.Do(command...)
+	if err := expectSuccess(reply, err); err != nil {
+		return nil, fmt.Errorf("%v: %w", command[0], err)
 	}
-	if err := expectString(conn.Do("SEM.CREATE", key, count)); err != nil {
-		return nil, fmt.Errorf("create a semaphore: %w", err)
-	}
-	holders := make([]holder, count)
-	for i := range holders {
-		holders[i].acquire = resp.Append(nil, "SEM.ACQUIRE", key, "HOLDER", i, "LEASE", leaseMillis)
-		holders[i].release = resp.Append(nil, "SEM.RELEASE", key, i)
-	}
-	return holders, nil
-}
-
-func createRecipeHolders(conn *resp.Conn, key string, count int) ([]holder, error) {
-	acquire, err := conn.Do("SCRIPT", "LOAD", recipeAcquire)
-	if err := expectString(acquire, err); err != nil {
-		return nil, fmt.Errorf("load a script: %w", err)
-	}
-	release, err := conn.Do("SCRIPT", "LOAD", recipeRelease)
-	if err := expectString(release, err); err != nil {
-		return nil, fmt.Errorf("load a script: %w", err)
-	}
-
-	fill := []any{"RPUSH", key + ":permits"}
-	holders := make([]holder, count)
-	for i := range holders {
-		fill = append(fill, "p")
-		holders[i].acquire = resp.Append(nil, "EVALSHA", acquire, 3, key+":permits", key+":holders", key+":token", i, leaseMillis)
-		holders[i].release = resp.Append(nil, "EVALSHA", release, 2, key+":permits", key+":holders", i)
-	}
-	if _, err := conn.Do(fill...); err != nil {
-		return nil, fmt.Errorf("add the permits: %w", err)
-	}
-	return holders, nil
+	return reply, nil
 }
 
 // receiveSuccess reads a reply, and returns an error unless it is a grant or confirms a release.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -46,7 +45,7 @@ func throughput(ctx context.Context, b *bench) error {
 		}
 
 		s := b.start(system)
-		rate, err := b.timedLoad(ctx, s, b.duration/2, "--clients", "1")
+		rate, err := b.pairs(ctx, s, 1, b.duration/2)
 		if err != nil {
 			return err
 		}
@@ -73,7 +72,7 @@ func throughput(ctx context.Context, b *bench) error {
 
 // closedLoops records one round of the loads with 50 clients.
 func (b *bench) closedLoops(ctx context.Context, system string, s server) error {
-	rate, err := b.timedLoad(ctx, s, b.duration, "--clients", fmt.Sprint(connections))
+	rate, err := b.pairs(ctx, s, connections, b.duration)
 	if err != nil {
 		return err
 	}
@@ -85,10 +84,13 @@ func (b *bench) closedLoops(ctx context.Context, system string, s server) error 
 	return b.acquires(ctx, loadPipelined, system, s, 16)
 }
 
-// timedLoad returns the grants per second of clients that acquire and release for some time.
-func (b *bench) timedLoad(ctx context.Context, s server, duration time.Duration, flags ...string) (float64, error) {
-	got, err := b.semctlBench(ctx, s, append(flags, "--warmup", b.leadIn().String(), "--for", duration.String())...)
-	return got.PerSecond, err
+// pairs returns the grants per second of clients that acquire and release for some time, and never have to wait.
+func (b *bench) pairs(ctx context.Context, s server, clients int, duration time.Duration) (float64, error) {
+	sem, err := createSemaphore(s, clients)
+	if err != nil {
+		return 0, err
+	}
+	return closedLoop{clients: clients, depth: 1}.runFor(ctx, s, sem, b.leadIn(), duration)
 }
 
 // acquires sends acquires with distinct holders. It records the grants per second and the server's CPU time per
@@ -103,56 +105,25 @@ func (b *bench) acquires(ctx context.Context, load, system string, s server, dep
 	if err != nil {
 		return err
 	}
-	got, err := b.semctlBench(ctx, s, "--acquires-only", "--clients", fmt.Sprint(connections),
-		"--pipeline", fmt.Sprint(depth), "--requests", fmt.Sprint(requests), "--capacity", fmt.Sprint(requests))
+	sem, err := createSemaphore(s, requests)
 	if err != nil {
+		return err
+	}
+	rate, err := closedLoop{clients: connections, depth: depth, keep: true}.runCount(ctx, s, sem, requests)
+	if err != nil {
+		return err
+	}
+	if _, err := call(s, sem.remove...); err != nil {
 		return err
 	}
 	after, err := cpuTime(s.pid())
 	if err != nil {
 		return err
 	}
-	if got.Granted < int64(requests) {
-		return fmt.Errorf("%d requests produced only %d grants", requests, got.Granted)
-	}
 
-	b.record(load, system, unitGrants, got.PerSecond)
+	b.record(load, system, unitGrants, rate)
 	b.record(load, system, unitCPU, float64((after-before).Microseconds())/float64(requests))
 	return nil
-}
-
-// benchResult is a subset of the JSON output of semctl bench.
-type benchResult struct {
-	Granted   int64
-	PerSecond float64 `json:"per_second"`
-	Errors    map[string]int64
-}
-
-// semctlBench runs semctl bench against a server.
-func (b *bench) semctlBench(ctx context.Context, s server, flags ...string) (benchResult, error) {
-	args := []string{"bench", "--json", "--addr", s.address()}
-	if s.isRedis() {
-		args = append(args, "--redis")
-	}
-	out, err := runProgram(ctx, b.semctl, append(args, flags...)...)
-	if err != nil {
-		return benchResult{}, err
-	}
-	return parseBenchResult(out)
-}
-
-func parseBenchResult(out []byte) (benchResult, error) {
-	var got benchResult
-	if err := json.Unmarshal(out, &got); err != nil {
-		return got, fmt.Errorf("parse semctl bench output: %w", err)
-	}
-	if got.Granted == 0 || got.PerSecond == 0 {
-		return got, fmt.Errorf("parse semctl bench output: no rate in %q", out)
-	}
-	if len(got.Errors) > 0 {
-		return got, fmt.Errorf("semctl bench got errors: %v", got.Errors)
-	}
-	return got, nil
 }
 
 // runProgram runs a program for at most loadTimeout, and returns its standard output.

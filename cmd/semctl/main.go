@@ -85,7 +85,7 @@ like SEMCTL_TLS_CA for --tls-ca. Durations need a unit: 300ms, 5s, 1h30m.`,
 		newApplyCommand(a),
 		newNodeCommand(a),
 	)
-	root.AddCommand(newBenchCommand(a), newWatchdogCommand())
+	root.AddCommand(newWatchdogCommand())
 	root.InitDefaultCompletionCmd()
 	applyConventions(root)
 	return root

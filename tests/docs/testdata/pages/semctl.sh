@@ -20,14 +20,3 @@ start_server_with_a_waiter() {
   semctl acquire jobs --lease 1h
   semctl acquire jobs --wait 5m &
 }
-
-# shorten_benchmarks makes each `semctl bench` of the page end after a few requests.
-shorten_benchmarks() {
-  # shellcheck disable=SC2317,SC2329 # the page calls it
-  semctl() {
-    if [ "$1" = bench ]; then
-      set -- "$@" --requests 200
-    fi
-    command semctl "$@"
-  }
-}
