@@ -3,8 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
+	"os"
+	"path/filepath"
 
+	"github.com/semserver/semserver/internal/resp"
 	"github.com/semserver/semserver/internal/testing/testserver"
+)
+
+const (
+	loadFirstUses  = "50 clients, first uses with a template"
+	templateConfig = `semaphores: [{match: "customer:*", capacity: 4, lease: 1m, rate: 600/1m}]`
 )
 
 // against compares semserver with another build of it, to find a regression. Without -against, it compares semserver
@@ -12,8 +20,13 @@ import (
 func against(ctx context.Context, b *bench) error {
 	b.against = cmp.Or(b.against, b.binary)
 
+	config := filepath.Join(b.t.TempDir(), "semserver.yaml")
+	if err := os.WriteFile(config, []byte(templateConfig), 0o600); err != nil {
+		return err
+	}
+
 	err := b.inTurns(ctx, []string{oneNode, otherOneNode, threeNodes, otherThreeNodes}, func(system string) error {
-		s := b.start(system)
+		s := b.start(system, "--config", config)
 		got, err := openLoop(ctx, s, typicalRate, b.leadIn(), b.duration)
 		if err != nil {
 			return err
@@ -22,7 +35,10 @@ func against(ctx context.Context, b *bench) error {
 		if err := b.sharedTurn(ctx, system, s); err != nil {
 			return err
 		}
-		return b.closedLoops(ctx, system, s)
+		if err := b.closedLoops(ctx, system, s); err != nil {
+			return err
+		}
+		return b.firstUses(ctx, system, s)
 	})
 	if err != nil {
 		return err
@@ -47,5 +63,20 @@ func against(ctx context.Context, b *bench) error {
 			b.expectRatio(ours, b.figure(ours.Load, ours.Unit, pair[1]), t)
 		}
 	}
+	return nil
+}
+
+// firstUses records one round of acquires that each create a semaphore from the template.
+func (b *bench) firstUses(ctx context.Context, system string, s server) error {
+	onePerHolder := rawSemaphore{
+		acquire: func(buf []byte, holder string) []byte {
+			return resp.Append(buf, "SEM.ACQUIRE", "customer:"+holder, "HOLDER", holder)
+		},
+	}
+	rate, err := closedLoop{clients: connections, depth: 1, keep: true}.runCount(ctx, s, onePerHolder, b.requests[1])
+	if err != nil {
+		return err
+	}
+	b.record(loadFirstUses, system, unitGrants, rate)
 	return nil
 }

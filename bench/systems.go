@@ -41,14 +41,15 @@ type server interface {
 }
 
 // start starts the system with this name. ZooKeeper and etcd have their own functions.
-func (b *bench) start(system string) server {
+// The flags are for semserver in cluster mode.
+func (b *bench) start(system string, flags ...string) server {
 	switch system {
 	case oneNode:
-		return b.startSemserver()
+		return b.startSemserver(flags...)
 	case threeNodes:
-		return endpoint{b.startCluster(3).Leader()}
+		return endpoint{b.startCluster(3, flags...).Leader()}
 	case viaFollower:
-		return endpoint{b.startCluster(3).Followers()[0]}
+		return endpoint{b.startCluster(3, flags...).Followers()[0]}
 	case redisModeFlush:
 		return b.startRedisMode(redisd.Durable()...)
 	case redisModeNoFlush:
@@ -58,9 +59,9 @@ func (b *bench) start(system string) server {
 	case recipeNoFlush, redissonNoFlush:
 		return b.startRedis()
 	case otherOneNode:
-		return endpoint{testserver.Config{Binary: b.against}.Start(b.t)}
+		return endpoint{testserver.Config{Binary: b.against, Flags: flags}.Start(b.t)}
 	case otherThreeNodes:
-		return endpoint{testserver.Config{Binary: b.against}.StartCluster(b.t, 3).Leader()}
+		return endpoint{testserver.Config{Binary: b.against, Flags: flags}.StartCluster(b.t, 3).Leader()}
 	default:
 		panic("cannot start " + system)
 	}
@@ -122,8 +123,8 @@ func (b *bench) startSemserver(flags ...string) *semserver {
 	return &semserver{endpoint: endpoint{n}, conn: n.Dial().Conn}
 }
 
-func (b *bench) startCluster(size int) *testserver.Cluster {
-	return testserver.Config{Binary: b.binary}.StartCluster(b.t, size)
+func (b *bench) startCluster(size int, flags ...string) *testserver.Cluster {
+	return testserver.Config{Binary: b.binary, Flags: flags}.StartCluster(b.t, size)
 }
 
 // endpoint is the semserver node that the clients connect to.
