@@ -54,7 +54,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Config: session.Config{
-			Bounds:    command.Bounds{MaxWait: time.Hour, MaxLease: 24 * time.Hour},
+			Bounds:    command.Bounds{MaxWait: time.Hour, MaxLease: command.DefaultMaxLease},
 			Limits:    semaphore.DefaultLimits(),
 			Protected: true,
 			Logger:    slog.Default(),

@@ -25,17 +25,6 @@ func TestClusterConfig(t *testing.T) {
 	equal(t, "secret", string(c.cluster.PeerSecurity.Secret), secret)
 }
 
-func TestMaxLeaseFromAnySourceRejectsPersist(t *testing.T) {
-	rejects := func(args string, env ...string) bool {
-		c, _ := mustLoad(t, args, env...)
-		return c.server.RejectPersist
-	}
-	equal(t, "default", rejects(""), false)
-	equal(t, "flag with the default value", rejects("--max-lease=24h"), true)
-	equal(t, "environment", rejects("", "SEMSERVER_MAX_LEASE=1h"), true)
-	equal(t, "file", rejects("--config="+writeFile(t, "max-lease: 1h")), true)
-}
-
 func TestRedisConfig(t *testing.T) {
 	c, _ := mustLoad(t, "--redis=redis://:p@h --redis-username=u --hold=6s --max-waiters=7")
 	equal(t, "address", c.redis.Redis.Target.Addrs, []string{"h:6379"})

@@ -80,7 +80,7 @@ func (c *config) semaphoreFlags() *pflag.FlagSet {
 	f.Var(list(&c.defaultCapacity, "PATTERN=N", parseCapacityRule), "default-capacity", "Create semaphores that match a glob on first use, with capacity N; repeatable, first match wins, after the file's \"semaphores\"")
 	f.Var(duration(&s.Limits.DefaultLease), "default-lease", "Lease duration if neither the request nor the semaphore sets one")
 	f.Var(duration(&s.Limits.DefaultIdle), "default-idle", "How long to keep an unused semaphore that SEM.ACQUIRE created")
-	f.Var(duration(&s.MaxLease), "max-lease", "Longest LEASE that a client may request; setting it also rejects PERSIST")
+	f.Var(duration(&s.MaxLease), "max-lease", "Longest LEASE that a client may request; less than the default also rejects PERSIST")
 	f.Var(duration(&s.MaxWait), "max-wait", "Longest WAIT that may block a connection. ASYNC waits have no limit")
 	f.Var(integer(&s.Limits.MaxWaiters), "max-waiters", "Maximum number of waiters per semaphore")
 	f.Var(integer(&s.Limits.MaxWaitersAll), "max-waiters-all", "Maximum number of waiters in total")

@@ -78,9 +78,6 @@ func readSettings(args, env []string) (*config, error) {
 		c.passwordFiles.Default = ""
 	}
 
-	// PERSIST would bypass the operator's limit. The default limit only catches mistakes, so it allows PERSIST.
-	c.server.RejectPersist = flags.Changed("max-lease")
-
 	if err := c.checkMode(sections); err != nil {
 		return nil, err
 	}

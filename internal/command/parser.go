@@ -8,14 +8,16 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
+// DefaultMaxLease only catches mistakes, such as a wrong unit. A lower limit is the operator's policy, which PERSIST
+// must not bypass.
+const DefaultMaxLease = 24 * time.Hour
+
 // Bounds are the longest times that a request may ask for.
 type Bounds struct {
 	// MaxWait is the longest WAIT that may block a connection. It does not apply with ASYNC.
 	MaxWait time.Duration
-	// MaxLease is the longest LEASE that a client may request.
+	// MaxLease is the longest LEASE that a client may request. Below DefaultMaxLease, it also rejects PERSIST.
 	MaxLease time.Duration
-	// RejectPersist makes MaxLease apply to every grant, by rejecting PERSIST.
-	RejectPersist bool
 }
 
 // Parser parses the commands of one client. It is not safe for concurrent use.
@@ -223,7 +225,7 @@ func (p *Parser) lease(previous time.Duration) time.Duration {
 	if p.option != "PERSIST" {
 		return p.duration("LEASE", time.Millisecond, p.bounds.MaxLease, ", the server's --max-lease")
 	}
-	if p.bounds.RejectPersist {
+	if p.bounds.MaxLease < DefaultMaxLease {
 		p.failf("PERSIST is not allowed on this server: its --max-lease is %d ms", p.bounds.MaxLease.Milliseconds())
 	}
 	return semaphore.Persist

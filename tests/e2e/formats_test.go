@@ -107,7 +107,7 @@ func TestFormatsFreeze(t *testing.T) {
 	freezeClusterMode(t, dir)
 }
 
-// longLeases lets a server grant the leases of write.txt. Such a server rejects PERSIST.
+// longLeases lets a server grant the leases of write.txt.
 var longLeases = []string{"--max-lease", "438000h"}
 
 func freezeClusterMode(t *testing.T, dir string) {

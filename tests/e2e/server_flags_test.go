@@ -14,6 +14,14 @@ import (
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
+func TestMaxLeaseOfADayOrMoreAllowsPersist(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []string{"24h", "48h"} {
+		c := testserver.Start(t, "--max-lease", limit).Dial()
+		c.Acquire("pool", "CAPACITY", 1, "HOLDER", "a", "PERSIST")
+	}
+}
+
 func TestServerEnforcesItsLimits(t *testing.T) {
 	t.Parallel()
 	n := testserver.Start(t, "--max-waiters", "1", "--max-semaphores", "2", "--max-wait", "50s", "--max-lease", "40s",
