@@ -51,7 +51,7 @@ func handleConfigGet(c *conn, args []string) (any, error) {
 		{"replica-read-only", "no"},
 		{"save", ""},
 		{"slave-read-only", "no"},
-		field("timeout", int(c.server.cfg.IdleTimeout.Seconds())),
+		{"timeout", "0"},
 	}
 
 	var reply stream.Map

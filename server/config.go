@@ -18,10 +18,6 @@ type Config struct {
 
 	// MaxClients limits the number of connections.
 	MaxClients int
-	// MaxClientsPerAddress limits the connections from one remote IP address. Zero means no limit.
-	MaxClientsPerAddress int
-	// IdleTimeout closes idle connections. A client that waits for a permit is not idle. Zero means no timeout.
-	IdleTimeout time.Duration
 	// HandshakeTimeout limits the TLS handshake, authentication, and the time to receive one command.
 	// Zero means no timeout.
 	HandshakeTimeout time.Duration
@@ -72,8 +68,6 @@ func (c Config) Validate() error {
 		checkRange("--max-wait", c.MaxWait, 0, semaphore.MaxDuration),
 		checkRange("--max-lease", c.MaxLease, time.Millisecond, semaphore.MaxDuration),
 		checkRange("--max-clients", c.MaxClients, 1, 1<<30),
-		checkRange("--max-clients-per-address", c.MaxClientsPerAddress, 0, c.MaxClients),
-		checkRange("--idle-timeout", c.IdleTimeout, 0, semaphore.MaxDuration),
 		checkRange("--handshake-timeout", c.HandshakeTimeout, 0, semaphore.MaxDuration),
 		checkRange("--write-timeout", c.WriteTimeout, 0, semaphore.MaxDuration),
 	}

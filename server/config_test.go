@@ -13,7 +13,6 @@ func TestValidate(t *testing.T) {
 	for want, change := range map[string]func(*Config){
 		"--max-wait must be":                func(c *Config) { c.MaxWait = -1 },
 		"--max-clients must be":             func(c *Config) { c.MaxClients = 0 },
-		"must be between 0 and 5, not 6":    func(c *Config) { c.MaxClients, c.MaxClientsPerAddress = 5, 6 },
 		"30s is longer than --max-lease 1s": func(c *Config) { c.MaxLease = time.Second },
 	} {
 		if err := testConfig(change).Validate(); err == nil || !strings.Contains(err.Error(), want) {

@@ -273,14 +273,6 @@ func TestClientThatDoesNotFetchIsClosed(t *testing.T) {
 	}, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 }
 
-func TestIdleTimeoutExcludesPoll(t *testing.T) {
-	heldInBubble(t, func(t *testing.T, r *testServer, _ *client) {
-		c := r.pipe(t).enqueue("b")
-		c.send("SEM.POLL 5000").want(pollReply(1))
-		c.readToEOF()
-	}, func(c *Config) { c.IdleTimeout = time.Second })
-}
-
 func TestShutdownFailsPollAndDetachesWaits(t *testing.T) {
 	heldInBubble(t, func(t *testing.T, r *testServer, _ *client) {
 		r.fake.enableDetach()

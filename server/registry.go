@@ -33,12 +33,7 @@ func (s *Server) register(c *conn) error {
 		return semaphore.ErrShutdown
 	}
 
-	address := c.socket.IP()
-	perAddress := s.cfg.MaxClientsPerAddress
-	if perAddress > 0 && !c.socket.IsLocal() && s.slots.CountAt(address) >= perAddress {
-		return errMaxClients
-	}
-	c.slot = s.slots.Add(address, c.socket.Abort)
+	c.slot = s.slots.Add(c.socket.IP(), c.socket.Abort)
 	if c.slot == nil {
 		return errMaxClients
 	}

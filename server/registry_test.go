@@ -79,14 +79,6 @@ func TestFullServerSaysSoWithTLS(t *testing.T) {
 	})
 }
 
-func TestMaxClientsPerAddress(t *testing.T) {
-	r := startRemote(t, withPassword, func(c *Config) { c.MaxClientsPerAddress = 1 })
-	r.dial(t).send("AUTH sesame").want("+OK\r\n")
-	if got, want := r.dial(t).readToEOF(), "-MAXCLIENTS max number of clients reached\r\n"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
 func TestPendingConnectionsAreEvicted(t *testing.T) {
 	serverConfig, clientConfig := tlsConfigs(t)
 	issued := time.Now() // outside the bubble, whose clock starts in 2000

@@ -69,7 +69,7 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		commands:      commands,
 		sessions:      sessions,
 		users:         sessions.Users(),
-		streams:       stream.Port{RequestTimeout: cfg.HandshakeTimeout, IdleTimeout: cfg.IdleTimeout},
+		streams:       stream.Port{RequestTimeout: cfg.HandshakeTimeout},
 		warnings:      loglimit.New(cfg.Logger, loglimit.Interval),
 		started:       time.Now(),
 		runID:         rand.Text(),

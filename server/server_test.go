@@ -60,7 +60,7 @@ func TestServeFailsOnClosedListener(t *testing.T) {
 }
 
 func TestServeOnUnixSocket(t *testing.T) {
-	r, a := holdPermit(t, startUnix(t, func(c *Config) { c.MaxClientsPerAddress = 1 }))
+	r, a := holdPermit(t, startUnix(t))
 	r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
 	r.waitFor(t, "k", 1, 1)
 	a.send("SEM.WAITERS k").want("*2\r\n$1\r\n0\r\n*1\r\n*8\r\n$1\r\nb\r\n:1\r\n:0\r\n:0\r\n$4\r\nunix\r\n$0\r\n\r\n:0\r\n:0\r\n")

@@ -162,23 +162,6 @@ func TestResetRestartsAuthenticationTimeoutOnce(t *testing.T) {
 	})
 }
 
-func TestIdleTimeoutExcludesWaiting(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *testServer) {
-		a, b := r.pipe(t).noTimeout(), r.pipe(t).noTimeout()
-		a.send("SEM.CREATE k 0").want("+OK\r\n")
-		started := time.Now()
-		b.send("SEM.ACQUIRE k WAIT 3600000").want("*-1\r\n")
-		if took := time.Since(started); took != time.Hour {
-			t.Errorf("answered after %v, want 1h", took)
-		}
-		b.readToEOF()
-		if took := time.Since(started); took != time.Hour+time.Minute {
-			t.Errorf("closed after %v, want 1h1m", took)
-		}
-		a.readToEOF()
-	}, func(c *Config) { c.IdleTimeout = time.Minute })
-}
-
 func TestSplitBlankLineDoesNotTimeOut(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *testServer) {
 		c := r.pipe(t).raw("\r").raw("\n")

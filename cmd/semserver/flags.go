@@ -52,9 +52,7 @@ func (c *config) connectionFlags() *pflag.FlagSet {
 	f.Var(address(&c.http), "http", "Address for the web console, the JSON API, metrics and probes; empty to disable")
 	f.Var(address(&c.https), "https", "Like --http, with TLS; with --tls-cert, the console and the API work only here")
 	f.Var(integer(&s.MaxClients), "max-clients", "Maximum number of client connections")
-	f.Var(integer(&s.MaxClientsPerAddress), "max-clients-per-address", "Maximum number of connections from one remote IP address; 0 for no limit")
 	f.Var(size(&c.maxBufferBytes), "max-buffer-bytes", "Memory for the unread replies and unfinished requests of all clients; near it, pipelines slow down, and above it, stalled clients are disconnected (default: 64MiB)")
-	f.Var(duration(&s.IdleTimeout), "idle-timeout", "Timeout for idle connections, except those waiting for a permit; 0 for none")
 	f.Var(duration(&s.HandshakeTimeout), "handshake-timeout", "Timeout for the TLS handshake, authentication and incomplete commands; 0 for none")
 	f.Var(duration(&s.WriteTimeout), "write-timeout", "Timeout for a write to a client; 0 for none")
 	return f

@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // slowBackend blocks in Ready until unblock is closed.
@@ -94,8 +92,12 @@ func TestIdleConnectionsDoNotBlockProbes(t *testing.T) {
 
 func TestShutdownDoesNotWaitForIdleConnections(t *testing.T) {
 	s := newLimited(&backend{}, 2)
-	c := dial(t, serve(t, s))
-	testutil.Until(t, "the connection is accepted", func() bool { return s.conns.CountAt("127.0.0.1") > 0 })
+	addr := serve(t, s)
+	c := dial(t, addr)
+	// Connections are accepted in order, so a response on a later one shows that the server has c.
+	if _, err := status(send(t, addr, "/livez")); err != nil {
+		t.Fatal(err)
+	}
 	began := time.Now()
 
 	err := s.Shutdown(context.Background())

@@ -26,10 +26,10 @@ type ConnsConfig struct {
 type Conns struct {
 	cfg ConnsConfig
 
-	// Invariant: open.total <= cfg.Max, and pinned.total <= cfg.MaxPinned.
+	// Invariant: open <= cfg.Max, and pinned.total <= cfg.MaxPinned.
 	// Invariant: each open slot is in exactly one of young, evictable and pinned.
 	mu        sync.Mutex
-	open      tally     // counts all slots by address; the user is always empty
+	open      int
 	young     list.List // of *Slot, oldest first; evictLocked moves those whose grace has ended to evictable
 	evictable ranking
 	pinned    tally
@@ -59,7 +59,7 @@ const (
 
 // NewConns returns an empty table.
 func NewConns(cfg ConnsConfig) *Conns {
-	return &Conns{cfg: cfg, open: newTally(), evictable: newRanking(), pinned: newTally()}
+	return &Conns{cfg: cfg, evictable: newRanking(), pinned: newTally()}
 }
 
 // Add returns a slot for a connection without a login. If the table is full, it evicts another connection. It returns nil
@@ -71,12 +71,12 @@ func (t *Conns) Add(address string, abort func()) *Slot {
 	defer t.mu.Unlock()
 
 	now := time.Now()
-	if t.open.total >= t.cfg.Max && !t.evictLocked(now) {
+	if t.open >= t.cfg.Max && !t.evictLocked(now) {
 		return nil
 	}
 
 	s := &Slot{conns: t, added: now, abort: abort, client: Client{Address: address}}
-	t.open.add(s.client, 1)
+	t.open++
 	if t.cfg.Grace > 0 {
 		s.moveLocked(young, "")
 	} else {
@@ -105,13 +105,6 @@ func (t *Conns) evictLocked(now time.Time) bool {
 		t.cfg.OnEvict()
 	}
 	return true
-}
-
-// CountAt returns the number of connections from an address.
-func (t *Conns) CountAt(address string) int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.open.byClient[Client{Address: address}]
 }
 
 // Use records that a user has just used the connection. Unless that is pinned, it counts as the user's from now on, and
@@ -178,7 +171,7 @@ func (s *Slot) Remove() {
 
 func (s *Slot) removeLocked() {
 	s.moveLocked(removed, "")
-	s.conns.open.add(s.client, -1)
+	s.conns.open--
 }
 
 // moveLocked takes the slot out of the collection for its state, and puts it into that for the next, as a slot of user.

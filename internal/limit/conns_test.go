@@ -72,7 +72,7 @@ func TestGreediestClientIsEvicted(t *testing.T) {
 	for _, c := range open {
 		c.slot.Remove()
 	}
-	if left := len(table.open.byClient) + len(table.pinned.byClient) + len(table.evictable.clients) + len(table.evictable.users); left > 0 {
+	if left := table.open + len(table.pinned.byClient) + len(table.evictable.clients) + len(table.evictable.users); left > 0 {
 		t.Errorf("an empty table has %d entries", left)
 	}
 }
@@ -91,7 +91,7 @@ func TestYoungAndPinnedConnectionsAreNotEvicted(t *testing.T) {
 		if table.Add("b", func() {}) == nil {
 			t.Error("no connection was evicted after its grace")
 		}
-		if silent.Pin("user", Share{}) || table.CountAt("a") != 1 {
+		if silent.Pin("user", Share{}) || table.open != 1 {
 			t.Error("the evicted connection still has its place")
 		}
 	})

@@ -72,11 +72,11 @@ func formatAddr(a net.Addr) string {
 	return a.String()
 }
 
-// IsLocal reports whether the client has connected over the loopback interface or a Unix socket.
-func (c *Conn) IsLocal() bool { return c.ip == nil || c.ip.IsLoopback() }
-
 // Trusted reports whether the client is local, or cannot complete its handshake without a verified certificate.
-func (c *Conn) Trusted() bool { return c.IsLocal() || c.hasClientCert }
+func (c *Conn) Trusted() bool {
+	local := c.ip == nil || c.ip.IsLoopback()
+	return local || c.hasClientCert
+}
 
 // Read implements net.Conn.
 func (c *Conn) Read(b []byte) (int, error) { return c.stream.Read(b) }

@@ -23,8 +23,6 @@ const (
 type Port struct {
 	// RequestTimeout limits the time to log in, and to send one command. Zero means no timeout.
 	RequestTimeout time.Duration
-	// IdleTimeout limits the silence between commands. Zero means no timeout.
-	IdleTimeout time.Duration
 
 	pool bufferPool
 }
@@ -110,8 +108,6 @@ func (s *Stream) Deadline() time.Time {
 		return s.loggedOutAt.Add(timeout)
 	case timeout > 0 && !s.partialSince.IsZero():
 		return s.partialSince.Add(timeout)
-	case s.port.IdleTimeout > 0:
-		return now.Add(s.port.IdleTimeout)
 	}
 	return time.Time{}
 }
