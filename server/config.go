@@ -68,8 +68,6 @@ func (c Config) Validate() error {
 		checkRange("--max-wait", c.MaxWait, 0, semaphore.MaxDuration),
 		checkRange("--max-lease", c.MaxLease, time.Millisecond, semaphore.MaxDuration),
 		checkRange("--max-clients", c.MaxClients, 1, 1<<30),
-		checkRange("--handshake-timeout", c.HandshakeTimeout, 0, semaphore.MaxDuration),
-		checkRange("--write-timeout", c.WriteTimeout, 0, semaphore.MaxDuration),
 	}
 	for _, err := range rangeChecks {
 		if err != nil {

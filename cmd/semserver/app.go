@@ -24,6 +24,7 @@ import (
 
 const (
 	readyPollInterval   = 10 * time.Millisecond
+	shutdownTimeout     = 10 * time.Second // for the pending replies
 	httpShutdownTimeout = time.Second
 )
 
@@ -280,7 +281,7 @@ func (a *app) shutdown() error {
 	}
 
 	if a.server != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), a.cfg.shutdownTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 		defer cancel()
 
 		// When the timeout expires, fail the requests that still wait for a leader or for Redis. Otherwise Shutdown
@@ -292,7 +293,7 @@ func (a *app) shutdown() error {
 			node.HandOver()
 		}
 		if err := a.server.Shutdown(ctx); err != nil {
-			a.cfg.log.Warn("--shutdown-timeout expired; closed the remaining connections", "error", err)
+			a.cfg.log.Warn("the graceful shutdown timed out; closed the remaining connections", "error", err)
 		}
 	}
 

@@ -61,7 +61,6 @@ type config struct {
 	secretFile      string // --cluster-secret-file
 	tls             filewatch.CertFiles
 	redisURL        string // empty in cluster mode
-	shutdownTimeout time.Duration
 	maxMemory       *int64 // nil for the default
 	defaultCapacity []command.TemplateRule
 
@@ -89,19 +88,18 @@ type config struct {
 
 func defaultConfig() *config {
 	c := &config{
-		server:          server.DefaultConfig(),
-		cluster:         cluster.DefaultConfig(),
-		redis:           redisbackend.DefaultConfig(redisbackend.Target{}),
-		metrics:         metrics.DefaultConfig(),
-		logFormat:       "text",
-		logLevel:        "info",
-		listen:          "127.0.0.1:7360",
-		http:            "127.0.0.1:7362",
-		maxBufferBytes:  new(int64(budget.DefaultLimit)),
-		shutdownTimeout: 10 * time.Second,
-		fromFile:        map[string]string{},
-		level:           new(slog.LevelVar),
-		exit:            os.Exit,
+		server:         server.DefaultConfig(),
+		cluster:        cluster.DefaultConfig(),
+		redis:          redisbackend.DefaultConfig(redisbackend.Target{}),
+		metrics:        metrics.DefaultConfig(),
+		logFormat:      "text",
+		logLevel:       "info",
+		listen:         "127.0.0.1:7360",
+		http:           "127.0.0.1:7362",
+		maxBufferBytes: new(int64(budget.DefaultLimit)),
+		fromFile:       map[string]string{},
+		level:          new(slog.LevelVar),
+		exit:           os.Exit,
 	}
 	c.cluster.DataDir = "semserver-data"
 	c.cluster.Label = "" // completeCluster must see whether --node-id was given

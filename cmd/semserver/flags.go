@@ -39,7 +39,6 @@ func (c *config) generalFlags() *pflag.FlagSet {
 	f.Var(optionalDuration(&c.historyInterval), "history-interval", "Time between the 360 samples that the web console shows; 0 for no history (default: 10s, or 30s with --redis)")
 	f.Var(text(&c.grafanaURL, "URL"), "grafana-url", "Address of the Grafana dashboard to which the web console links")
 	f.Var(duration(&c.cluster.Hold), "hold", "How long a request waits for a leader or for Redis before it fails")
-	f.Var(duration(&c.shutdownTimeout), "shutdown-timeout", "How long a graceful shutdown waits for pending replies")
 	return f
 }
 
@@ -53,8 +52,6 @@ func (c *config) connectionFlags() *pflag.FlagSet {
 	f.Var(address(&c.https), "https", "Like --http, with TLS; with --tls-cert, the console and the API work only here")
 	f.Var(integer(&s.MaxClients), "max-clients", "Maximum number of client connections")
 	f.Var(size(&c.maxBufferBytes), "max-buffer-bytes", "Memory for the unread replies and unfinished requests of all clients; near it, pipelines slow down, and above it, stalled clients are disconnected (default: 64MiB)")
-	f.Var(duration(&s.HandshakeTimeout), "handshake-timeout", "Timeout for the TLS handshake, authentication and incomplete commands; 0 for none")
-	f.Var(duration(&s.WriteTimeout), "write-timeout", "Timeout for a write to a client; 0 for none")
 	return f
 }
 

@@ -19,7 +19,7 @@ import (
 func TestRedisModeCostDoesNotGrowWithWaiters(t *testing.T) {
 	const semaphores, waitersEach, maxConnections = 100, 100, 16
 	r := redisd.Run(t)
-	s := testserver.StartRedisMode(t, r.URL(), "--shutdown-timeout", "1s")
+	s := testserver.StartRedisMode(t, r.URL())
 	c := s.Dial()
 	waiters := map[string]*resptest.Client{}
 	for key := range semaphores {
