@@ -260,13 +260,6 @@ func (c *config) completeRedis() error {
 		return fmt.Errorf("--redis: %w", err)
 	}
 
-	if usernameFlag := c.redis.Redis.Target.Username; usernameFlag != "" {
-		if target.Username != "" {
-			return errors.New("--redis-username cannot be combined with a user in the --redis URL")
-		}
-		target.Username = usernameFlag
-	}
-
 	c.redis.Redis.Target = target
 	c.server.Limits.MaxMemory = 0 // Redis's own maxmemory applies
 	c.redis.Limits = c.server.Limits

@@ -26,7 +26,7 @@ func TestClusterConfig(t *testing.T) {
 }
 
 func TestRedisConfig(t *testing.T) {
-	c, _ := mustLoad(t, "--redis=redis://:p@h --redis-username=u --hold=6s --max-waiters=7")
+	c, _ := mustLoad(t, "--redis=redis://u:p@h --hold=6s --max-waiters=7")
 	equal(t, "address", c.redis.Redis.Target.Addrs, []string{"h:6379"})
 	equal(t, "user", c.redis.Redis.Target.Username, "u")
 	equal(t, "hold", c.redis.Hold, 6*time.Second)
@@ -54,7 +54,7 @@ func TestInvalidValueNamesItsFlag(t *testing.T) {
 		"--cluster-secret-file=/nowhere", "--max-memory=lots", "--max-memory=-1", "--max-memory=512", "--max-memory=9EiB",
 
 		"--redis=localhost:6379", "--redis=redis://u:hunter2@h:x", "--redis=redis-cluster://h --redis-hash-tag=never",
-		redis + "--redis-username=v", redis + "--redis-timeout=1ms", redis + "--redis-prefix=" + long, redis + "--hold=0s",
+		redis + "--redis-timeout=1ms", redis + "--redis-prefix=" + long, redis + "--hold=0s",
 		redis + "--reconcile-every=0s", redis + "--reconcile-grace=0s", redis + "--max-semaphores=0", redis + "--max-memory=1GiB",
 	} {
 		flag, _, _ := strings.Cut(args[strings.LastIndex(args, "--"):], "=")

@@ -154,8 +154,7 @@ func checkWithoutOptionalCommands(t *testing.T, url string) {
 // checkRedisDeployment exercises a deployment with only the permissions that docs/guides/redis.md lists.
 // The master is the node that stores k.
 func checkRedisDeployment(t *testing.T, kind, url string, master *redisd.Server, nodes []*redisd.Server) {
-	flags := append(redismode.CreateDocumentedUser(t, nodes), "--reconcile-every", "100ms", "--reconcile-grace", "1s")
-	servers := redismode.StartServers(t, 2, url, flags...)
+	servers := redismode.StartAsDocumentedUser(t, url, nodes, "--reconcile-every", "100ms", "--reconcile-grace", "1s")
 	c := servers[0].Dial()
 	c.Want("OK", "SEM.CREATE", "k", 1)
 

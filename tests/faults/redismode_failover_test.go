@@ -42,7 +42,7 @@ func TestRedisModeWaiterSurvivesResharding(t *testing.T) {
 func TestRedisModeLoadSurvivesSentinelFailover(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
-	servers := redismode.StartServers(t, 2, s.URL(), redismode.CreateDocumentedUser(t, s.Servers)...)
+	servers := redismode.StartAsDocumentedUser(t, s.URL(), s.Servers)
 	testMasterCrash(t, servers, s.Servers[0], 2, func() *redisd.Server {
 		noError(t, s.Moved(s.Servers[0]))
 		master, err := s.Leader()
@@ -54,7 +54,7 @@ func TestRedisModeLoadSurvivesSentinelFailover(t *testing.T) {
 func TestRedisModeLoadSurvivesClusterFailover(t *testing.T) {
 	t.Parallel()
 	c := redisd.RunCluster(t)
-	servers := redismode.StartServers(t, 2, c.URL(), redismode.CreateDocumentedUser(t, c.Servers)...)
+	servers := redismode.StartAsDocumentedUser(t, c.URL(), c.Servers)
 	old := clusterMaster(t, c)
 	testMasterCrash(t, servers, old, 1, func() *redisd.Server {
 		noError(t, c.Moved("k", old))
@@ -84,7 +84,7 @@ func testMasterCrash(t *testing.T, servers testserver.Nodes, old *redisd.Server,
 func TestRedisModeLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 	t.Parallel()
 	c := redisd.RunCluster(t)
-	servers := redismode.StartServers(t, 2, c.URL(), redismode.CreateDocumentedUser(t, c.Servers)...)
+	servers := redismode.StartAsDocumentedUser(t, c.URL(), c.Servers)
 	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 2, Clients: 12, Retry: true})
 	l.AwaitGrants(100)
 	noError(t, c.Reshard(nextMigration(t, c)))

@@ -75,7 +75,7 @@ func TestRedisModeOldSideOfPartitionStopsRenewing(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
 	p := newPartition(t, s)
-	minority := testserver.StartRedisMode(t, s.URL(), append(p.minorityFlags(), "--hold", shortHold)...)
+	minority := p.startInMinority(s.URL())
 	majority := testserver.StartRedisMode(t, s.URL())
 	a := minority.Dial()
 	b := majority.Dial()
@@ -128,14 +128,13 @@ func newPartition(t *testing.T, s *redisd.Sentinels) *partition {
 	return &partition{t: t, master: s.Servers[0], sentinel: sentinel, majority: slices.Concat(s.Servers[1:], s.Watchers[1:])}
 }
 
-// minorityFlags returns the flags that put a server on the side of the old master.
-func (p *partition) minorityFlags() []string {
+// startInMinority starts a server on the side of the old master.
+func (p *partition) startInMinority(url string) *testserver.Node {
 	file := filepath.Join(p.t.TempDir(), "password")
 	noError(p.t, os.WriteFile(file, []byte("secret\n"), 0o600))
-	return []string{
-		"--redis-username", "minority", "--redis-password-file", file,
-		"--redis-sentinel-username", "minority", "--redis-sentinel-password-file", file,
-	}
+	url = strings.Replace(url, "://", "://minority@", 1)
+	return testserver.StartRedisMode(p.t, url, "--hold", shortHold, "--redis-password-file", file,
+		"--redis-sentinel-username", "minority", "--redis-sentinel-password-file", file)
 }
 
 func (p *partition) cutReplication() {

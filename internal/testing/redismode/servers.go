@@ -45,9 +45,9 @@ func Unavailable(reply any) bool {
 	return resptest.IsError(reply, "CLUSTERDOWN") || resptest.IsError(reply, "UNCERTAIN")
 }
 
-// CreateDocumentedUser runs the ACL SETUSER command of docs/guides/redis.md on every node, and returns the flags that
+// StartAsDocumentedUser runs the ACL SETUSER command of docs/guides/redis.md on every node, and starts two servers that
 // log in as that user. The test's folder must be directly below tests/.
-func CreateDocumentedUser(t *testing.T, nodes []*redisd.Server) []string {
+func StartAsDocumentedUser(t *testing.T, url string, nodes []*redisd.Server, flags ...string) testserver.Nodes {
 	t.Helper()
 	doc, err := os.ReadFile("../../docs/guides/redis.md")
 	if err != nil {
@@ -71,5 +71,6 @@ func CreateDocumentedUser(t *testing.T, nodes []*redisd.Server) []string {
 	if err := os.WriteFile(file, []byte("PASSWORD\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return []string{"--redis-username", "semserver", "--redis-password-file", file}
+	url = strings.Replace(url, "://", "://semserver@", 1)
+	return StartServers(t, 2, url, append(flags, "--redis-password-file", file)...)
 }
