@@ -50,7 +50,7 @@ func configSchema(t *testing.T) string {
 			// The pod's arguments and the image's variables win over the file, so the server would ignore these keys.
 			variable := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 			overridden := strings.Contains(pod, "--"+f.Name+"=") || strings.Contains(imageEnv, variable+"=")
-			if overridden || lookupSetting(section, f.Name) == nil {
+			if overridden || f.Hidden || lookupSetting(section, f.Name) == nil {
 				return
 			}
 

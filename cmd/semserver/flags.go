@@ -26,6 +26,12 @@ func newSection(title string) *pflag.FlagSet {
 	return f
 }
 
+// testFlag adds a flag with which tests make something happen sooner or later than it would. No user has to change it,
+// so the help, the reference and the chart leave it out.
+func testFlag(f *pflag.FlagSet, value pflag.Value, name, usage string) {
+	f.VarPF(value, name, "", usage).Hidden = true
+}
+
 func (c *config) generalFlags() *pflag.FlagSet {
 	f := newSection("General")
 	f.BoolVarP(&c.help, "help", "h", false, "Print examples and the common flags, and exit")
@@ -74,7 +80,7 @@ func (c *config) semaphoreFlags() *pflag.FlagSet {
 	s := &c.server
 	f.Var(list(&c.defaultCapacity, "PATTERN=N", parseCapacityRule), "default-capacity", "Create semaphores that match a glob on first use, with capacity N; repeatable, first match wins, after the file's \"semaphores\"")
 	f.Var(duration(&s.Limits.DefaultLease), "default-lease", "Lease duration if neither the request nor the semaphore sets one")
-	f.Var(duration(&s.Limits.DefaultIdle), "default-idle", "How long to keep an unused semaphore that SEM.ACQUIRE created")
+	testFlag(f, duration(&s.Limits.DefaultIdle), "default-idle", "How long to keep an unused semaphore that SEM.ACQUIRE created")
 	f.Var(duration(&s.MaxLease), "max-lease", "Longest LEASE that a client may request; less than the default also rejects PERSIST")
 	f.Var(duration(&s.MaxWait), "max-wait", "Longest WAIT that may block a connection. ASYNC waits have no limit")
 	f.Var(integer(&s.Limits.MaxWaiters), "max-waiters", "Maximum number of waiters per semaphore")
@@ -99,9 +105,9 @@ func (c *config) clusterFlags() *pflag.FlagSet {
 	f.Var(text(&n.PeerSecurity.CAFile, "FILE"), "peer-ca", "PEM file with the CAs that sign the nodes' certificates")
 	f.BoolVar(&n.PeerSecurity.Plain, "plain-peers", false, "Allow remote nodes without encryption or authentication (insecure)")
 	f.Var(duration(&n.ElectionTimeout), "election-timeout", "Time without contact from the leader before an election starts")
-	f.Var(duration(&n.WaiterGrace), "waiter-grace", "How long waiters keep their queue positions after their node stops or fails")
+	testFlag(f, duration(&n.WaiterGrace), "waiter-grace", "How long waiters keep their queue positions after their node stops or fails")
 	f.Var(size(&c.maxMemory), "max-memory", "Quota for semaphores, holders and waiters; 0 for none (default: a quarter of the memory limit, or 1GiB)")
-	f.Var(integer(&n.SnapshotBytes), "snapshot-bytes", "Size of the Raft log, in bytes, that triggers a snapshot; it grows with a state above 256MiB")
+	testFlag(f, integer(&n.SnapshotBytes), "snapshot-bytes", "Size of the Raft log, in bytes, that triggers a snapshot; it grows with a state above 256MiB")
 	f.Var(yesNo(&c.server.ClusterCommands), "cluster-commands", "Present the nodes to clients as a Redis Cluster with one shard (experimental)")
 	f.Var(text(&n.RecoverSingle, "NODE@TERM:INDEX"), "recover-single", "Continue with this node alone after a permanent loss of quorum, once; the survivor logs the value; may lose recent changes")
 	return f
@@ -123,7 +129,7 @@ func (c *config) redisFlags() *pflag.FlagSet {
 	f.Var(text(&r.Redis.KeyFile, "FILE"), "redis-key", "PEM private key for --redis-cert")
 	f.Var(text(&r.Redis.ServerName, "NAME"), "redis-server-name", "Name to expect in Redis's certificate (default: the dialed host)")
 	f.Var(duration(&r.Redis.Timeout), "redis-timeout", "Timeout for connecting to Redis and for each reply")
-	f.Var(duration(&r.ReconcileEvery), "reconcile-every", "Interval between checks for lost permits")
+	testFlag(f, duration(&r.ReconcileEvery), "reconcile-every", "Interval between checks for lost permits")
 	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore must stay unchanged before its lost permits are restored")
 	return f
 }

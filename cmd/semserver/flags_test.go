@@ -36,6 +36,9 @@ func flagTables() string {
 	for _, section := range defaultConfig().flags() {
 		fmt.Fprintf(&b, "\n## %s\n\n| Flag | Default | Description |\n|---|---|---|\n", section.Name())
 		section.VisitAll(func(f *pflag.Flag) {
+			if f.Hidden {
+				return
+			}
 			placeholder, usage := pflag.UnquoteUsage(f)
 			name, value := strings.TrimSpace(f.Name+" "+strings.ReplaceAll(placeholder, "|", `\|`)), ""
 			if placeholder != "" && f.DefValue != "" {

@@ -27,10 +27,14 @@ func TestHelpIsShort(t *testing.T) {
 	}
 }
 
-func TestHelpAllHasEveryFlag(t *testing.T) {
+func TestHelpAllHasEveryFlagForUsers(t *testing.T) {
 	var all []string
 	for _, section := range defaultConfig().flags() {
-		section.VisitAll(func(f *pflag.Flag) { all = append(all, f.Name) })
+		section.VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				all = append(all, f.Name)
+			}
+		})
 	}
 
 	equal(t, "flags", describedFlags(fullHelp()), all)

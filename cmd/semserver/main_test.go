@@ -45,7 +45,7 @@ func TestEarlyExit(t *testing.T) {
 		want   string
 	}{
 		{"-h", exitOK, `Run "semserver --help-all" for all flags`},
-		{"--help-all", exitOK, "--snapshot-bytes"},
+		{"--help-all", exitOK, "--election-timeout"},
 		{"--version", exitOK, "semserver " + version.Describe() + "\n"},
 		{"--hold=5", exitUsage, "semserver: invalid argument"},
 		{"--config=" + file, exitUsage, "line 1: expected keys and values"},
