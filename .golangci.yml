@@ -101,12 +101,11 @@ linters:
             - { pkg: "github.com/semserver/semserver/server", desc: "a shared package must not depend on a port" }
             - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "a shared package must not depend on a port" }
         client: # imported by users, so keep its dependencies minimal
-          files: ["${config-path}/client/**", "${config-path}/internal/backupfile/**", "${config-path}/internal/resp/**", "!$test"]
+          files: ["${config-path}/client/**", "${config-path}/internal/resp/**", "!$test"]
           list-mode: strict
           allow:
             - $gostd
             - github.com/semserver/semserver/client
-            - github.com/semserver/semserver/internal/backupfile
             - github.com/semserver/semserver/internal/resp
             - github.com/semserver/semserver/semaphore
             - golang.org/x/sys

@@ -3,7 +3,10 @@ package client
 import (
 	"context"
 	"errors"
+	"net"
 	"time"
+
+	"github.com/semserver/semserver/internal/resp"
 )
 
 // Settings are the optional settings of a semaphore. Nil fields are not sent, and a pointer to zero switches a
@@ -35,7 +38,8 @@ type Rate struct {
 	Burst int64
 }
 
-func (s Settings) appendTo(args ...any) []any {
+// AppendArgs appends the options of SEM.RESIZE to a command, as strings and integers. See [Client.WithConn].
+func (s Settings) AppendArgs(args ...any) []any {
 	add := func(option string, d *time.Duration) {
 		if d != nil {
 			args = append(args, option, millis(*d))
@@ -79,21 +83,22 @@ type CreateOptions struct {
 	IfAbsent bool  // accept an existing semaphore regardless of its settings
 }
 
-// Create creates a semaphore. It returns ErrConflict if one exists with different settings.
-func (c *Client) Create(ctx context.Context, name string, capacity int64, options CreateOptions) error {
-	_, err := query[string](ctx, c, idempotent, createArgs(name, capacity, options)...)
-	return err
-}
-
-func createArgs(name string, capacity int64, options CreateOptions) []any {
-	args := options.appendTo("SEM.CREATE", name, capacity)
-	if options.MinToken != 0 {
-		args = append(args, "MINTOKEN", options.MinToken)
+// AppendArgs is like [Settings.AppendArgs], for SEM.CREATE.
+func (o CreateOptions) AppendArgs(args ...any) []any {
+	args = o.Settings.AppendArgs(args...)
+	if o.MinToken != 0 {
+		args = append(args, "MINTOKEN", o.MinToken)
 	}
-	if options.IfAbsent {
+	if o.IfAbsent {
 		args = append(args, "IFABSENT")
 	}
 	return args
+}
+
+// Create creates a semaphore. It returns ErrConflict if one exists with different settings.
+func (c *Client) Create(ctx context.Context, name string, capacity int64, options CreateOptions) error {
+	_, err := query[string](ctx, c, idempotent, options.AppendArgs("SEM.CREATE", name, capacity)...)
+	return err
 }
 
 // Usage counts the permits of a semaphore.
@@ -118,9 +123,9 @@ func (c *Client) Resize(ctx context.Context, name string, capacity int64, settin
 
 func resizeArgs(name string, capacity int64, settings Settings) []any {
 	if capacity == KeepCapacity {
-		return settings.appendTo("SEM.RESIZE", name)
+		return settings.AppendArgs("SEM.RESIZE", name)
 	}
-	return settings.appendTo("SEM.RESIZE", name, capacity)
+	return settings.AppendArgs("SEM.RESIZE", name, capacity)
 }
 
 // GroupOverride changes the settings of one group. Nil fields keep their value.
@@ -135,22 +140,23 @@ type GroupOverride struct {
 	Budget *Rate
 }
 
-// SetGroup gives a group its own limit, weight, rate or budget. It requires cluster mode.
-// It names the revision as [Client.Resize] does.
-func (c *Client) SetGroup(ctx context.Context, name, group string, override GroupOverride) error {
-	_, err := revise[string](ctx, c, name, groupArgs(name, group, override))
-	return err
-}
-
-func groupArgs(name, group string, override GroupOverride) []any {
-	args := appendInt([]any{"SEM.GROUP", name, group}, "LIMIT", override.Limit)
-	args = appendInt(args, "WEIGHT", override.Weight)
-	args = appendRate(args, "RATE", override.Rate)
-	args = appendRate(args, "BUDGET", override.Budget)
-	if override.Reset {
+// AppendArgs is like [Settings.AppendArgs], for SEM.GROUP.
+func (o GroupOverride) AppendArgs(args ...any) []any {
+	args = appendInt(args, "LIMIT", o.Limit)
+	args = appendInt(args, "WEIGHT", o.Weight)
+	args = appendRate(args, "RATE", o.Rate)
+	args = appendRate(args, "BUDGET", o.Budget)
+	if o.Reset {
 		args = append(args, "RESET")
 	}
 	return args
+}
+
+// SetGroup gives a group its own limit, weight, rate or budget. It requires cluster mode.
+// It names the revision as [Client.Resize] does.
+func (c *Client) SetGroup(ctx context.Context, name, group string, override GroupOverride) error {
+	_, err := revise[string](ctx, c, name, override.AppendArgs("SEM.GROUP", name, group))
+	return err
 }
 
 // Pause stops all grants for d, and keeps the queue. It returns the time until the pause ends. It
@@ -174,14 +180,6 @@ func (c *Client) pause(ctx context.Context, name string, d time.Duration, option
 	return query[time.Duration](ctx, c, idempotent, args...)
 }
 
-// Reconcile restores permits that are missing from Redis, and returns their number. Permits can go missing only
-// in Redis mode, for example if a client that uses Redis directly crashes while it takes one. If capacity is not
-// nil, Reconcile also adopts a semaphore that was created directly in Redis.
-func (c *Client) Reconcile(ctx context.Context, name string, capacity *int64) (int64, error) {
-	args := appendInt([]any{"SEM.RECONCILE", name}, "CAPACITY", capacity)
-	return querySlow[int64](ctx, c, idempotent, probeReady, args...)
-}
-
 // Delete deletes a semaphore and reports whether it existed. Without force, it returns ErrInUse
 // if permits are held. It is not repeated after a lost reply.
 func (c *Client) Delete(ctx context.Context, name string, force bool) (bool, error) {
@@ -189,7 +187,23 @@ func (c *Client) Delete(ctx context.Context, name string, force bool) (bool, err
 	if force {
 		args = append(args, "FORCE")
 	}
-	return querySlow[bool](ctx, c, atMostOnce, probeReady, args...)
+
+	// This can take seconds. On the shared connection, it would delay renewals and make the health check fail.
+	var reply any
+	err := c.WithConn(ctx, ConnOptions{}, func(conn net.Conn) (err error) {
+		reply, err = resp.NewConn(conn).Do(args...)
+		if text, failed := reply.(resp.Error); failed {
+			return parseError(string(text))
+		}
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+
+	var existed bool
+	err = decode(reply, &existed)
+	return existed, err
 }
 
 // AnyToken makes Release and Renew apply to the grant that the holder has now, whatever its token.
@@ -326,27 +340,4 @@ func renewArgs(name, holder string, token int64, lease time.Duration) []any {
 	args := appendLease([]any{"SEM.RENEW", name, holder}, lease)
 	args = appendToken(args, token)
 	return append(args, "REASON")
-}
-
-// AddNode adds the empty node at a peer address to the cluster, and returns its ID.
-// It is not repeated after a lost reply.
-func (c *Client) AddNode(ctx context.Context, peerAddr string) (string, error) {
-	return querySlow[string](ctx, c, atMostOnce, probeAlive, "SEM.NODE", "ADD", peerAddr)
-}
-
-// RemoveNode removes the node with the given ID or label, and reports whether it was a member.
-// It is not repeated after a lost reply.
-func (c *Client) RemoveNode(ctx context.Context, node string) (bool, error) {
-	return querySlow[bool](ctx, c, atMostOnce, probeAlive, "SEM.NODE", "REMOVE", node)
-}
-
-// TransferLeadership makes the node with the given ID or label the leader. If node is empty, the
-// cluster picks one. It is not repeated after a lost reply.
-func (c *Client) TransferLeadership(ctx context.Context, node string) error {
-	args := []any{"SEM.NODE", "TRANSFER"}
-	if node != "" {
-		args = append(args, node)
-	}
-	_, err := querySlow[string](ctx, c, atMostOnce, probeAlive, args...)
-	return err
 }

@@ -19,7 +19,6 @@ func TestAdminCommands(t *testing.T) {
 	wantErr(t, c.Create(ctx, "s", 2, CreateOptions{IfAbsent: true}), nil)
 	wantEqual(t, "Resize", fmt.Sprint(c.Resize(ctx, "s", 3, Settings{Idle: new(time.Minute)})), "{3 1 2} <nil>")
 	wantEqual(t, "idle", f.info("idle_ms"), 60000)
-	wantEqual(t, "Reconcile", fmt.Sprint(c.Reconcile(ctx, "s", nil)), "0 <nil>")
 	wantEqual(t, "Renew", fmt.Sprint(c.Renew(ctx, "s", "h", p.Token(), Forever)), fmt.Sprint(Renewal{Forever, LeaseNone}, nil))
 
 	result, _ := c.Release(ctx, "s", "h", 0)
@@ -32,17 +31,6 @@ func TestAdminCommands(t *testing.T) {
 func TestHugeNameIsNotSent(t *testing.T) {
 	f := setup(t)
 	wantErr(t, f.direct.Create(t.Context(), strings.Repeat("x", 2<<20), 1, CreateOptions{}), ErrInvalid)
-}
-
-func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
-	s := scripted(t, "*1\r\n*2\r\n+id\r\n+a\r\n", "+b\r\n", one, "+OK\r\n")
-	s.SetHealth(down)
-	c, ctx := connect(t, s.Addr()), t.Context()
-	wantEqual(t, "Nodes", fmt.Sprint(c.Nodes(ctx)), "[[{id a}]] <nil>")
-	c.AddNode(ctx, "h:1")
-	c.RemoveNode(ctx, "b")
-	c.TransferLeadership(ctx, "")
-	wantEqual(t, "commands", strings.ReplaceAll(fmt.Sprint(s.Commands()), "SEM.NODE ", ""), "[LIST ADD h:1 REMOVE b TRANSFER]")
 }
 
 func TestGroupsAndPause(t *testing.T) {

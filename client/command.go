@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
@@ -12,9 +14,9 @@ const (
 	// retryDelay is the pause before a request is resent on the same connection.
 	retryDelay = 100 * time.Millisecond
 
-	// minSlowTimeout is the minimum timeout of one attempt in execSlow. During an election, a server can take
+	// minConnTimeout is the minimum timeout of one attempt in WithConn. During an election, a server can take
 	// five seconds to answer.
-	minSlowTimeout = 6 * time.Second
+	minConnTimeout = 6 * time.Second
 
 	// maxTextBytes limits each string argument; see checkSize. No valid name comes near it, and it is far below
 	// the size at which the server closes the connection.
@@ -114,73 +116,71 @@ func firstTemporary(conn *connection, replies []any) error {
 	return nil
 }
 
-// exchange sends a command on a socket, and returns its reply as resp.Conn.Do does.
-type exchange func(socket *resp.Conn) (any, error)
+// ConnOptions are the optional arguments of WithConn.
+type ConnOptions struct {
+	// Repeat allows another attempt after one that may have been applied. ErrUnavailable then does not mean that nothing was
+	// changed. Without Repeat, WithConn returns ErrUncertain after such an attempt.
+	Repeat bool
 
-// execSlow sends a command that can take seconds, on a new connection to the first server that passes probe. On the
-// shared connection, the command would delay renewals and make the health check fail.
-func (f *failover) execSlow(ctx context.Context, effect effect, probe string, command exchange) (any, error) {
+	// WithoutLeader also accepts a server that cannot grant permits, for example because its cluster has no quorum.
+	WithoutLeader bool
+}
+
+// WithConn calls f with a new connection to a server, and then closes that. It is for the commands that have no method, such
+// as SEM.NODE and MULTI. The connection is logged in, and speaks RESP2. Its deadline, which f may change, is
+// Config.RetryTimeout away, or at least six seconds. It is closed early if ctx ends.
+//
+// f must return an error reply as an [*Error]. WithConn returns that, unless it is temporary like CLUSTERDOWN. After a
+// temporary or any other error, it tries the next server, until Config.RetryTimeout.
+func (c *Client) WithConn(ctx context.Context, options ConnOptions, f func(net.Conn) error) error {
 	// Client.Close interrupts the command too.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stop := context.AfterFunc(f.ctx, func() { cancel(ErrClosed) })
+	stop := context.AfterFunc(c.failover.ctx, func() { cancel(ErrClosed) })
 	defer stop()
 
-	state, _ := f.current()
-	search := f.newSearch(state.index)
-	timeout := max(minSlowTimeout, f.limit.timeout)
-	uncertain := false // an attempt may have been applied
-	for f.ctx.Err() == nil {
+	probe := probeReady
+	if options.WithoutLeader {
+		probe = probeAlive
+	}
+
+	state, _ := c.failover.current()
+	search := c.failover.newSearch(state.index)
+	timeout := max(minConnTimeout, c.failover.limit.timeout)
+	for c.failover.ctx.Err() == nil {
 		socket, _, err := search.server().dial(ctx, probe)
-		sent := err == nil
-		var reply any
-		if sent {
-			reply, err = callOnce(ctx, socket, timeout, command)
-		}
-		if err == nil {
-			return reply, nil
+		connected := err == nil
+		if connected {
+			err = useSocket(ctx, socket, timeout, f)
+			_, isReply := errors.AsType[*Error](err)
+			if err == nil || (isReply && !isTemporary(err)) {
+				return err
+			}
 		}
 		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 
-		if sent && effect != readOnly && mayBeApplied(err) {
-			uncertain = true
-		}
-		unsafeToRepeat := uncertain && effect == atMostOnce
+		unsafeToRepeat := connected && mayBeApplied(err) && !options.Repeat
 		outage := search.recordFailure(err)
 		if outage || unsafeToRepeat {
-			return nil, finalError(search.summary(), uncertain)
+			return finalError(search.summary(), unsafeToRepeat)
 		}
 		if err := sleep(ctx, search.backoff()); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return nil, ErrClosed
+	return ErrClosed
 }
 
-// callOnce sends one command and closes the socket. It returns an error only if a retry may help. Any other error
-// from the server is returned as the reply, of type *Error.
-func callOnce(ctx context.Context, socket *resp.Conn, timeout time.Duration, command exchange) (any, error) {
+// useSocket calls f, and closes the socket when f returns or ctx ends.
+func useSocket(ctx context.Context, socket *resp.Conn, timeout time.Duration, f func(net.Conn) error) error {
 	defer socket.Abort()
 	stop := context.AfterFunc(ctx, socket.Abort)
 	defer stop()
 
 	socket.SetDeadline(time.Now().Add(timeout))
-	reply, err := command(socket)
-	if err != nil {
-		return nil, err
-	}
-	text, failed := reply.(resp.Error)
-	if !failed {
-		return reply, nil
-	}
-
-	errorReply := parseError(string(text))
-	if isTemporary(errorReply) {
-		return nil, errorReply
-	}
-	return errorReply, nil
+	return f(socket.Conn) // the handshake has left nothing in the buffers
 }
 
 // finalError returns the error for a command that is not retried any more. That is ErrUncertain if an attempt may
@@ -201,17 +201,5 @@ func query[T any](ctx context.Context, c *Client, effect effect, args ...any) (T
 		return value, err
 	}
 	err = decode(result.replies[0], &value)
-	return value, err
-}
-
-// querySlow is like query, for a command that can take seconds. See execSlow.
-func querySlow[T any](ctx context.Context, c *Client, effect effect, probe string, args ...any) (T, error) {
-	var value T
-	command := func(socket *resp.Conn) (any, error) { return socket.Do(args...) }
-	reply, err := c.failover.execSlow(ctx, effect, probe, command)
-	if err != nil {
-		return value, err
-	}
-	err = decode(reply, &value)
 	return value, err
 }

@@ -37,8 +37,6 @@
 //	failover.go     replaces a failed connection, and declares outages
 //	command.go      retries all commands other than SEM.ACQUIRE
 //	revision.go     makes a change of settings conditional on the semaphore's revision
-//	validate.go     has the server check changes of settings, in a transaction that never runs
-//	backup.go       streams a backup on a connection of its own, and restores one in chunks
 //	waits.go        sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL
 //	acquire.go      turns the outcome of a wait into a permit, or undoes a failed wait
 //	handle.go       turns a detached permit into a string, and resumes it

@@ -67,7 +67,7 @@ var (
 	ErrConflict = &Error{Code: "CONFLICT", Message: "the request conflicts with the semaphore's state"}
 	// ErrTooMany means that the request is too large to ever be granted.
 	ErrTooMany = &Error{Code: "TOOMANY", Message: "the request exceeds the capacity, the group limit or the budget"}
-	// ErrInUse means that Delete or Restore has found permits that are held.
+	// ErrInUse means that Delete has found permits that are held.
 	ErrInUse = &Error{Code: "INUSE", Message: "permits of this semaphore are held"}
 	// ErrOutOfMemory means that the server has no memory for a new holder, waiter or semaphore. It never fails open.
 	ErrOutOfMemory = &Error{Code: "OOM", Message: "the server has reached its memory quota"}

@@ -194,24 +194,6 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 	return infos, nil
 }
 
-// Nodes lists the members of the cluster (SEM.NODE LIST), sorted by label. It works without a leader.
-func (c *Client) Nodes(ctx context.Context) ([]Fields, error) {
-	args := []any{"SEM.NODE", "LIST"}
-
-	state, _ := c.failover.current()
-	if state.connected() {
-		replies, err := state.conn.roundTrip(ctx, ordinary, args)
-		if err == nil {
-			var nodes arrayOf[Fields]
-			err = decode(replies[0], &nodes)
-			return nodes, err
-		}
-	}
-
-	// The failover connects only to a server that has a leader. There may be none, so use a separate connection.
-	return querySlow[arrayOf[Fields]](ctx, c, readOnly, probeAlive, args...)
-}
-
 // PingResult is the result of pinging one server.
 type PingResult struct {
 	Addr string

@@ -1,10 +1,7 @@
 package client
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"net/netip"
 	"testing"
 	"time"
 )
@@ -56,18 +53,4 @@ func TestPing(t *testing.T) {
 	if got := connect(t, setup(t).addr, "/missing").Ping(t.Context()); got[0].Err != nil || got[1].Err == nil {
 		t.Errorf("Ping = %v, want an error for the second server only", got)
 	}
-}
-
-func TestNodesUsesTheSharedConnection(t *testing.T) {
-	c := connect(t, scripted(t, one, "*0\r\n").Addr())
-	_, err := c.Check(t.Context(), "s", "h", 1)
-	wantErr(t, err, nil)
-	c.failover.servers[0].lookup = func(context.Context, string, string) ([]netip.Addr, error) {
-		t.Error("Nodes opens a connection")
-		return nil, errors.ErrUnsupported
-	}
-
-	_, err = c.Nodes(t.Context())
-
-	wantErr(t, err, nil)
 }

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/backupfile"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -77,7 +77,7 @@ func (opts *applyOptions) readFile() (err error) {
 	if err == nil {
 		return nil
 	}
-	if parsesAs(opts.file, client.VerifyBackup) {
+	if parsesAs(opts.file, backupfile.Verify) {
 		return fmt.Errorf("%s is a backup, not a settings file; load it with semctl restore", opts.file)
 	}
 	return opts.inFile(err)

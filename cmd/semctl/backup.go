@@ -18,6 +18,8 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/admin"
+	"github.com/semserver/semserver/internal/backupfile"
 )
 
 const (
@@ -73,9 +75,9 @@ func (opts *backupOptions) run(ctx context.Context, c *client.Client, out *print
 		}
 	}
 
-	var info client.BackupInfo
+	var info backupfile.Summary
 	download := func(w io.Writer) (err error) {
-		info, err = c.Backup(ctx, w)
+		info, err = admin.Backup(ctx, c, w)
 		return err
 	}
 	if path == "-" {
@@ -218,7 +220,7 @@ func isAbandoned(entry fs.DirEntry) bool {
 }
 
 // describeBackup returns a phrase such as "3 semaphores with 1 holder".
-func describeBackup(info client.BackupInfo) string {
+func describeBackup(info backupfile.Summary) string {
 	return fmt.Sprintf("%s with %s", countOf(info.Semaphores, "semaphore"), countOf(info.Holders, "holder"))
 }
 
@@ -237,7 +239,7 @@ func describeFile(path, stream string) string {
 	return termtext.Quote(path)
 }
 
-func backupObject(path string, info client.BackupInfo) object {
+func backupObject(path string, info backupfile.Summary) object {
 	return object{
 		{"file", path},
 		{"created", formatCreated(info)},
@@ -248,4 +250,6 @@ func backupObject(path string, info client.BackupInfo) object {
 	}
 }
 
-func formatCreated(info client.BackupInfo) string { return info.Created.UTC().Format(time.RFC3339) }
+func formatCreated(info backupfile.Summary) string {
+	return time.UnixMilli(info.Created).UTC().Format(time.RFC3339)
+}

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/admin"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 // Limits that keep the Tab key responsive.
@@ -59,8 +61,8 @@ func waiterIDs(ctx context.Context, c *client.Client, args []string, prefix stri
 }
 
 func nodeNames(ctx context.Context, c *client.Client, _ []string, prefix string) []string {
-	nodes, _ := c.Nodes(ctx)
-	return suggest(listOf(nodes), prefix, func(n client.Fields) string { return cmp.Or(n.Text("label"), n.Text("id")) })
+	nodes, _ := admin.Nodes(ctx, c)
+	return suggest(listOf(nodes), prefix, func(n wire.Node) string { return cmp.Or(n.Label, n.ID) })
 }
 
 // suggest returns the names that start with prefix. It skips names with characters that are special to a shell,

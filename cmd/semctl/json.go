@@ -124,31 +124,6 @@ func optionalRate(rate *client.Rate) semaphore.OptionalRate {
 	return semaphore.OptionalRate{Set: true, Amount: rate.Amount, Period: rate.Period, Burst: rate.Burst}
 }
 
-func wireNode(node client.Fields) wire.Node {
-	return wire.Node{
-		ID:            node.Text("id"),
-		Label:         node.Text("label"),
-		Address:       node.Text("address"),
-		Role:          node.Text("role"),
-		Voter:         node.Int("voter") == 1,
-		Self:          node.Int("self") == 1,
-		ClientAddress: node.Text("client_address"),
-		Applied:       node.Int("applied_index"),
-		Reachable:     node.Int("reachable") == 1,
-		Version:       node.Text("version"),
-		UptimeMS:      optionalInt(node, "uptime_ms"),
-		Lag:           optionalInt(node, "lag"),
-	}
-}
-
-// optionalInt returns an integer field, or nil if it is null.
-func optionalInt(fields client.Fields, name string) *int64 {
-	if n, ok := fields.Value(name).(int64); ok {
-		return &n
-	}
-	return nil
-}
-
 func wireGrant(p *client.Permit) wire.Grant {
 	slots := []wire.SlotRange{}
 	for _, r := range p.Slots() {

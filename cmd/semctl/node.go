@@ -8,6 +8,8 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/admin"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 func newNodeCommand(a *app) *cobra.Command {
@@ -40,22 +42,21 @@ the cluster has no quorum or is holding an election.`,
 }
 
 func runNodeList(ctx context.Context, c *client.Client, out *printer) error {
-	nodes, err := c.Nodes(ctx)
+	nodes, err := admin.Nodes(ctx, c)
 	if err != nil {
 		return err
 	}
 
-	list := listing[client.Fields]{
+	list := listing[wire.Node]{
 		header: row{"LABEL", "ROLE", "VOTER", "SELF", "ADDRESS", "ID", "CLIENT ADDRESS", "VERSION", "UPTIME", "LAG"},
 		empty:  "this node has not joined a cluster yet",
 		row:    nodeRow,
-		object: func(node client.Fields) object { return objectOf(wireNode(node)) },
+		object: func(node wire.Node) object { return objectOf(node) },
 	}
 	return list.print(out, listOf(nodes))
 }
 
-func nodeRow(fields client.Fields) row {
-	node := wireNode(fields)
+func nodeRow(node wire.Node) row {
 	var uptime any = "-"
 	if node.UptimeMS != nil {
 		uptime = (time.Duration(*node.UptimeMS) * time.Millisecond).Truncate(time.Second)
@@ -85,7 +86,7 @@ func newNodeAddCommand(a *app) *cobra.Command {
 }
 
 func (opts *nodeAddOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	id, err := c.AddNode(ctx, opts.address)
+	id, err := admin.AddNode(ctx, c, opts.address)
 	if err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func (opts *nodeRemoveOptions) run(ctx context.Context, c *client.Client, out *p
 	if err := opts.confirm.ask(ctx, "remove node "+termtext.Quote(opts.node)); err != nil {
 		return err
 	}
-	removed, err := c.RemoveNode(ctx, opts.node)
+	removed, err := admin.RemoveNode(ctx, c, opts.node)
 	if err != nil {
 		return err
 	}
@@ -149,7 +150,7 @@ func newNodeTransferCommand(a *app) *cobra.Command {
 }
 
 func (opts *nodeTransferOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	if err := c.TransferLeadership(ctx, opts.node); err != nil {
+	if err := admin.TransferLeadership(ctx, c, opts.node); err != nil {
 		return err
 	}
 	return out.print(object{{"transferred", true}}, "transferred")

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/admin"
 )
 
 type reconcileOptions struct {
@@ -34,7 +35,7 @@ Permits can go missing only in Redis mode.`,
 }
 
 func (opts *reconcileOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	restored, err := c.Reconcile(ctx, opts.name, opts.capacity)
+	restored, err := admin.Reconcile(ctx, c, opts.name, opts.capacity)
 	if err != nil {
 		return err
 	}

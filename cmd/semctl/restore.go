@@ -11,6 +11,8 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
+	"github.com/semserver/semserver/internal/admin"
+	"github.com/semserver/semserver/internal/backupfile"
 )
 
 type restoreOptions struct {
@@ -44,9 +46,9 @@ func (opts *restoreOptions) run(ctx context.Context, c *client.Client, out *prin
 	source := describeFile(opts.path, "standard input")
 	info, err := opts.confirmAndRestore(ctx, c)
 	switch {
-	case errors.Is(err, client.ErrInvalidBackup) && parsesAs(opts.path, semfile.Parse):
+	case errors.Is(err, backupfile.ErrInvalid) && parsesAs(opts.path, semfile.Parse):
 		return exitErrorf(exitRejected, "%s is a settings file, not a backup; load it with semctl apply -f", source)
-	case errors.Is(err, client.ErrInvalidBackup):
+	case errors.Is(err, backupfile.ErrInvalid):
 		return exitErrorf(exitRejected, "%s is %w; nothing was changed", source, err)
 	case errors.Is(err, client.ErrInUse):
 		return exitErrorf(exitRejected, "INUSE permits are held, so nothing was changed; add --force to restore anyway")
@@ -64,17 +66,17 @@ func (opts *restoreOptions) run(ctx context.Context, c *client.Client, out *prin
 	return out.print(backupObject(opts.path, info), text)
 }
 
-func (opts *restoreOptions) confirmAndRestore(ctx context.Context, c *client.Client) (client.BackupInfo, error) {
+func (opts *restoreOptions) confirmAndRestore(ctx context.Context, c *client.Client) (backupfile.Summary, error) {
 	file, err := opts.open()
 	if err != nil {
-		return client.BackupInfo{}, &exitError{exitUsage, err}
+		return backupfile.Summary{}, &exitError{exitUsage, err}
 	}
 	defer func() { _ = file.Close() }() // read-only
 
 	if err := opts.verifyAndAsk(ctx, file); err != nil {
-		return client.BackupInfo{}, err
+		return backupfile.Summary{}, err
 	}
-	return c.Restore(ctx, file, opts.force)
+	return admin.Restore(ctx, c, file, opts.force)
 }
 
 func (opts *restoreOptions) open() (*os.File, error) {
@@ -92,7 +94,7 @@ func (opts *restoreOptions) open() (*os.File, error) {
 
 // verifyAndAsk verifies the backup, and asks for a confirmation that describes it. It leaves file at its start.
 func (opts *restoreOptions) verifyAndAsk(ctx context.Context, file *os.File) error {
-	// A stream can be read only once. Client.Restore still verifies it before it changes anything.
+	// A stream can be read only once. admin.Restore still verifies it before it changes anything.
 	stat, err := file.Stat()
 	isStream := opts.path == "-" || err != nil || !stat.Mode().IsRegular()
 	if isStream && opts.confirm.yes {
@@ -102,7 +104,7 @@ func (opts *restoreOptions) verifyAndAsk(ctx context.Context, file *os.File) err
 		return exitErrorf(exitUsage, "confirmation required; add --yes to restore from standard input or a pipe")
 	}
 
-	info, err := client.VerifyBackup(file)
+	info, err := backupfile.Verify(file)
 	if err != nil {
 		return err
 	}

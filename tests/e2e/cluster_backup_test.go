@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/admin"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
@@ -83,7 +84,7 @@ func TestClusterTokensAheadOfTheClockRiseThroughARestore(t *testing.T) {
 	c := connectThroughBalancer(t, cluster)
 	node.Dial().Want("OK", "SEM.CREATE", "pool", 3, "MINTOKEN", time.Now().Add(24*time.Hour).UnixMicro())
 	var backup bytes.Buffer
-	if _, err := c.Backup(t.Context(), &backup); err != nil {
+	if _, err := admin.Backup(t.Context(), c, &backup); err != nil {
 		t.Fatal(err)
 	}
 
@@ -108,7 +109,7 @@ func TestClusterTokensAheadOfTheClockRiseThroughARestore(t *testing.T) {
 		node.Kill()
 		node.Wipe()
 		node.Start()
-		if _, err := c.Restore(t.Context(), bytes.NewReader(backup.Bytes()), false); err != nil {
+		if _, err := admin.Restore(t.Context(), c, bytes.NewReader(backup.Bytes()), false); err != nil {
 			t.Fatal(err)
 		}
 		grantThree()
@@ -134,7 +135,7 @@ func TestClusterRestoreUnderLoadSurvivesALeaderCrash(t *testing.T) {
 	load.awaitProgress(t)
 
 	var backup bytes.Buffer
-	if _, err := c.Backup(ctx, &backup); err != nil {
+	if _, err := admin.Backup(ctx, c, &backup); err != nil {
 		t.Fatal(err)
 	}
 
@@ -153,13 +154,13 @@ func TestClusterRestoreUnderLoadSurvivesALeaderCrash(t *testing.T) {
 		})
 	}()
 	testutil.Await(t, func() error { return cluster.Leader().Dial().CheckUsage("lock", 1, 0, 1) })
-	if _, err := c.Restore(ctx, bytes.NewReader(backup.Bytes()), false); !errors.Is(err, client.ErrInUse) {
+	if _, err := admin.Restore(ctx, c, bytes.NewReader(backup.Bytes()), false); !errors.Is(err, client.ErrInUse) {
 		t.Fatalf("got %v, want INUSE", err)
 	}
 
 	leader := cluster.Leader()
 	firstHalf := bytes.NewReader(backup.Next(backup.Len() / 2))
-	if _, err := c.Restore(ctx, io.MultiReader(firstHalf, interruption(leader.Kill), &backup), true); err != nil {
+	if _, err := admin.Restore(ctx, c, io.MultiReader(firstHalf, interruption(leader.Kill), &backup), true); err != nil {
 		t.Fatal(err)
 	}
 

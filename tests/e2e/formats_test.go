@@ -25,6 +25,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/admin"
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
@@ -124,7 +125,7 @@ func freezeClusterMode(t *testing.T, dir string) {
 	transcript.Play(t, filepath.Join(dir, "write.txt"), n1.Addr, n2.Addr)
 
 	var backup bytes.Buffer
-	_, err := newClient(t, client.Config{Addrs: []string{n1.Addr}}).Backup(t.Context(), &backup)
+	_, err := admin.Backup(t.Context(), newClient(t, client.Config{Addrs: []string{n1.Addr}}), &backup)
 	noError(t, err)
 	writeFile(t, filepath.Join(dir, "backup"), backup.String())
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/admin"
 	"github.com/semserver/semserver/tests/deploy/internal/drill"
 )
 
@@ -127,9 +128,9 @@ func (w web) wantNoLoads() {
 }
 
 func (w web) leader() string {
-	for _, node := range must(w.client.Nodes(w.t.Context())) {
-		if node.Text("role") == "leader" {
-			return node.Text("label")
+	for _, node := range must(admin.Nodes(w.t.Context(), w.client)) {
+		if node.Role == "leader" {
+			return node.Label
 		}
 	}
 	w.t.Fatal("there is no leader")

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semserver/semserver/internal/admin"
 	"github.com/semserver/semserver/internal/testing/docpage"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -85,8 +86,8 @@ func (n *namespace) wantChartVersion(version string) {
 
 // builds returns the version of each node's binary.
 func builds(t *testing.T, l *drill.Load) (versions []string) {
-	for _, node := range must(l.Client.Nodes(t.Context())) {
-		versions = append(versions, node.Text("version"))
+	for _, node := range must(admin.Nodes(t.Context(), l.Client)) {
+		versions = append(versions, node.Version)
 	}
 	return versions
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
+	"github.com/semserver/semserver/internal/admin"
 )
 
 // concurrentUpdates is how many semaphores Apply changes at a time. Their commands share the server's writes to disk.
@@ -56,7 +57,7 @@ func (s *Server) Plan(ctx context.Context, entries []semfile.Entry) (*Plan, erro
 }
 
 func (p *Plan) validate(ctx context.Context) error {
-	var changes []client.Change
+	var changes []admin.Change
 	var steps []step
 	for _, update := range p.Updates {
 		for _, s := range update.steps() {
@@ -65,8 +66,8 @@ func (p *Plan) validate(ctx context.Context) error {
 		}
 	}
 
-	err := p.server.client.Validate(ctx, changes...)
-	if rejected, ok := errors.AsType[*client.ChangeError](err); ok {
+	err := admin.Validate(ctx, p.server.client, changes...)
+	if rejected, ok := errors.AsType[*admin.ChangeError](err); ok {
 		s := steps[rejected.Index]
 		return blame(s.position, s.name, err)
 	}
@@ -160,7 +161,7 @@ func (u Update) steps() []step {
 type step struct {
 	name     string // of the semaphore
 	position semfile.Position
-	change   client.Change                                     // the command, for Client.Validate
+	change   admin.Change                                      // the command, for admin.Validate
 	run      func(ctx context.Context, c *client.Client) error // sends the same command
 }
 
@@ -168,7 +169,7 @@ func (u Update) createStep(capacity int64, options client.CreateOptions) step {
 	return step{
 		name:     u.Name,
 		position: u.want.Position,
-		change:   client.CreateChange(u.Name, capacity, options),
+		change:   admin.CreateChange(u.Name, capacity, options),
 		run: func(ctx context.Context, c *client.Client) error {
 			return c.Create(ctx, u.Name, capacity, options)
 		},
@@ -179,7 +180,7 @@ func (u Update) resizeStep(capacity int64, settings client.Settings) step {
 	return step{
 		name:     u.Name,
 		position: u.want.Position,
-		change:   client.ResizeChange(u.Name, capacity, settings),
+		change:   admin.ResizeChange(u.Name, capacity, settings),
 		run: func(ctx context.Context, c *client.Client) error {
 			_, err := c.Resize(ctx, u.Name, capacity, settings)
 			return err
@@ -191,7 +192,7 @@ func (u Update) groupStep(g semfile.Group, override client.GroupOverride) step {
 	return step{
 		name:     u.Name,
 		position: g.Position,
-		change:   client.GroupChange(u.Name, g.Name, override),
+		change:   admin.GroupChange(u.Name, g.Name, override),
 		run: func(ctx context.Context, c *client.Client) error {
 			return c.SetGroup(ctx, u.Name, g.Name, override)
 		},

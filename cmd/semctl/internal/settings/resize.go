@@ -9,6 +9,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/admin"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -108,13 +109,13 @@ func (r Resize) settingsFor(info client.Info) client.Settings {
 
 // Validate returns the error with which the server would reject one of the changes, as far as it can tell in advance.
 func (p *ResizePlan) Validate(ctx context.Context) error {
-	var changes []client.Change
+	var changes []admin.Change
 	for _, info := range p.targets {
-		changes = append(changes, client.ResizeChange(info.Name, p.resize.Capacity, p.resize.settingsFor(info)))
+		changes = append(changes, admin.ResizeChange(info.Name, p.resize.Capacity, p.resize.settingsFor(info)))
 	}
 
-	err := p.server.client.Validate(ctx, changes...)
-	if rejected, ok := errors.AsType[*client.ChangeError](err); ok {
+	err := admin.Validate(ctx, p.server.client, changes...)
+	if rejected, ok := errors.AsType[*admin.ChangeError](err); ok {
 		return fmt.Errorf("%s: %w", termtext.Quote(p.targets[rejected.Index].Name), err)
 	}
 	return err

@@ -16,7 +16,9 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/admin"
 	"github.com/semserver/semserver/internal/testing/testutil"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 // pythonWorker is the equivalent of Load.runGo. It prints each token or error on a line.
@@ -228,8 +230,8 @@ func (l *Load) WantIntact(voters int) {
 func (l *Load) AwaitVoters(want int) {
 	l.t.Helper()
 	Await(l.t, func() error {
-		nodes, err := l.Client.Nodes(l.t.Context())
-		unfit := func(node client.Fields) bool { return node.Int("voter") == 0 || node.Text("role") == "unreachable" }
+		nodes, err := admin.Nodes(l.t.Context(), l.Client)
+		unfit := func(node wire.Node) bool { return !node.Voter || node.Role == "unreachable" }
 		if err == nil && (len(nodes) != want || slices.ContainsFunc(nodes, unfit)) {
 			return fmt.Errorf("got the nodes %v, want %d reachable voters", nodes, want)
 		}
@@ -241,10 +243,10 @@ func (l *Load) AwaitVoters(want int) {
 func (l *Load) AwaitReplication() {
 	l.t.Helper()
 	applied := func() (indexes []int64) {
-		nodes, err := l.Client.Nodes(l.t.Context())
+		nodes, err := admin.Nodes(l.t.Context(), l.Client)
 		l.check(err)
 		for _, node := range nodes {
-			indexes = append(indexes, node.Int("applied_index"))
+			indexes = append(indexes, node.Applied)
 		}
 		return indexes
 	}

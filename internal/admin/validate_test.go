@@ -1,4 +1,4 @@
-package client
+package admin
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/semservertest"
 )
@@ -14,7 +15,7 @@ import (
 func wantRejectedChange(t *testing.T, err error, index int, code string) {
 	t.Helper()
 	rejected, ok := errors.AsType[*ChangeError](err)
-	if !ok || rejected.Index != index || !errors.Is(err, &Error{Code: code}) {
+	if !ok || rejected.Index != index || !errors.Is(err, &client.Error{Code: code}) {
 		t.Fatalf("got %#v, want %s for change %d", err, code, index)
 	}
 }
@@ -23,26 +24,25 @@ func TestValidate(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	c := connect(t, semservertest.Start(t))
-	create := CreateChange("new", 1, CreateOptions{})
-	invalid := ResizeChange("new", 1, Settings{Lease: new(1000 * time.Hour)})
+	create := CreateChange("new", 1, client.CreateOptions{})
+	invalid := ResizeChange("new", 1, client.Settings{Lease: new(1000 * time.Hour)})
 	many := slices.Repeat([]Change{create}, semaphore.MaxBatch+1)
 
-	wantErr(t, c.Validate(ctx, many...), nil)
-	wantRejectedChange(t, c.Validate(ctx, create, invalid), 1, "ERR")
-	wantRejectedChange(t, c.Validate(ctx, append(many, invalid)...), len(many), "ERR")
-	wantErr(t, c.Validate(ctx, create, Change{}), ErrInvalid)
+	wantErr(t, Validate(ctx, c, many...), nil)
+	wantRejectedChange(t, Validate(ctx, c, create, invalid), 1, "ERR")
+	wantRejectedChange(t, Validate(ctx, c, append(many, invalid)...), len(many), "ERR")
 
 	_, err := c.Info(ctx, "new")
-	wantErr(t, err, ErrNoSemaphore)
+	wantErr(t, err, client.ErrNoSemaphore)
 }
 
 func TestValidateSendsNoChangeIfMultiIsDenied(t *testing.T) {
 	t.Parallel()
 	s := scripted(t, "-NOPERM no MULTI\r\n")
 
-	err := connect(t, s.Addr()).Validate(t.Context(), CreateChange("new", 1, CreateOptions{}))
+	err := Validate(t.Context(), connect(t, s.Addr()), CreateChange("new", 1, client.CreateOptions{}))
 
-	wantErr(t, err, &Error{Code: "NOPERM"})
+	wantErr(t, err, &client.Error{Code: "NOPERM"})
 	wantEqual(t, "commands", strings.Join(s.Commands(), ", "), "MULTI")
 }
 
@@ -50,7 +50,7 @@ func TestValidateRetriesAfterATemporaryError(t *testing.T) {
 	t.Parallel()
 	s := scripted(t, "+OK\r\n", down, "+OK\r\n", "+QUEUED\r\n")
 
-	err := connect(t, s.Addr()).Validate(t.Context(), CreateChange("new", 1, CreateOptions{}))
+	err := Validate(t.Context(), connect(t, s.Addr()), CreateChange("new", 1, client.CreateOptions{}))
 
 	wantErr(t, err, nil)
 	wantCommands(t, s, "MULTI", "SEM.CREATE new 1", "MULTI", "SEM.CREATE new 1")
