@@ -246,7 +246,7 @@ func TestDoReleasesAfterPanic(t *testing.T) {
 func TestDoReportsLostPermit(t *testing.T) {
 	f := setup(t)
 	err := f.direct.Do(t.Context(), "s", func(ctx context.Context, p *Permit) error {
-		f.direct.Release(ctx, "s", p.Holder(), AnyToken)
+		f.direct.Release(ctx, "s", p.Holder(), AnyToken, ReleaseOptions{})
 		return errors.ErrUnsupported
 	})
 	wantErr(t, err, ErrNotHeld)

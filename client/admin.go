@@ -217,7 +217,7 @@ func appendToken(args []any, token int64) []any {
 	return append(args, "TOKEN", token)
 }
 
-// Removal is the result of Release or ForceRelease.
+// Removal is the result of Release.
 type Removal int
 
 // The results of Release. After each of them, the grant does not exist, unless the call has also returned an error.
@@ -227,43 +227,23 @@ const (
 	MaybeRemoved                // not found, but an attempt whose reply was lost may have removed it
 )
 
-// ReleaseOption configures one call to Release or ForceRelease.
-type ReleaseOption func(*releaseRequest)
+// ReleaseOptions are the optional arguments of Release.
+type ReleaseOptions struct {
+	// Force says that the grant is taken away from its holder. The server's event log records that as "released by force".
+	// The token still has to match.
+	Force bool
 
-type releaseRequest struct {
-	force bool
-	cost  *int64 // nil lets the estimate stand
+	// Cost, if not nil, replaces the estimate of the grant, as [Permit.Settle] does. Only the release that removes the grant
+	// settles, so a repeated one does not charge or refund twice.
+	Cost *int64
 }
 
-// RealCost replaces the estimate of the grant, as [Permit.Settle] does. Only the release that removes the grant
-// settles, so a repeated one does not charge or refund twice.
-func RealCost(n int64) ReleaseOption { return func(r *releaseRequest) { r.cost = &n } }
-
-// Release releases a grant on behalf of its holder, for example after [Permit.Detach]. If you have the Permit, use
+// Release releases a grant by its holder ID, for example after [Permit.Detach]. If you have the Permit, use
 // [Permit.Release].
 //
 // With AnyToken, Release first looks the token up among the holders, so that a delayed copy of the request cannot release
 // a later grant. If the user may not list them, the release names no token, and is not repeated after a lost reply.
-func (c *Client) Release(ctx context.Context, name, holder string, token int64, options ...ReleaseOption) (Removal, error) {
-	return c.release(ctx, name, holder, token, releaseRequest{}, options)
-}
-
-// ForceRelease is like Release, but takes the grant away from its holder. The server's event log records that as
-// "released by force". The token still has to match.
-func (c *Client) ForceRelease(ctx context.Context, name, holder string, token int64, options ...ReleaseOption) (Removal, error) {
-	return c.release(ctx, name, holder, token, releaseRequest{force: true}, options)
-}
-
-// release implements Release and ForceRelease.
-func (c *Client) release(
-	ctx context.Context, name, holder string, token int64, r releaseRequest, options []ReleaseOption,
-) (Removal, error) {
-	for _, option := range options {
-		if option != nil {
-			option(&r)
-		}
-	}
-
+func (c *Client) Release(ctx context.Context, name, holder string, token int64, options ReleaseOptions) (Removal, error) {
 	if token == AnyToken {
 		current, held, err := c.findHolder(ctx, name, holder)
 		switch {
@@ -281,11 +261,11 @@ func (c *Client) release(
 	}
 
 	args := []any{"SEM.RELEASE", name, holder}
-	if r.force {
+	if options.Force {
 		args = append(args, "FORCE")
 	}
 	args = appendToken(args, token)
-	args = appendInt(args, "COST", r.cost)
+	args = appendInt(args, "COST", options.Cost)
 
 	if token == AnyToken {
 		return c.remove(ctx, atMostOnce, args)

@@ -21,7 +21,7 @@ func TestAdminCommands(t *testing.T) {
 	wantEqual(t, "idle", f.info("idle_ms"), 60000)
 	wantEqual(t, "Renew", fmt.Sprint(c.Renew(ctx, "s", "h", p.Token(), Forever)), fmt.Sprint(Renewal{Forever, LeaseNone}, nil))
 
-	result, _ := c.Release(ctx, "s", "h", 0)
+	result, _ := c.Release(ctx, "s", "h", 0, ReleaseOptions{})
 	wantEqual(t, "Release with token 0", result, NotFound)
 	_, err := c.Delete(ctx, "s", false)
 	wantErr(t, err, ErrInUse)
@@ -70,14 +70,14 @@ func TestReleaseByNameFindsTheHolder(t *testing.T) {
 	for _, holder := range []string{"job", `a[b]\c?`, "\xff*", strings.Repeat("*", semaphore.MaxName)} {
 		acquire(t, c, Holder(holder))
 		for _, want := range []Removal{Removed, NotFound} {
-			got, err := c.ForceRelease(ctx, "s", holder, AnyToken)
+			got, err := c.Release(ctx, "s", holder, AnyToken, ReleaseOptions{Force: true})
 			wantErr(t, err, nil)
 			wantEqual(t, "release of "+holder, got, want)
 		}
 	}
 	wantEqual(t, "in_use", f.info("in_use"), pageSize)
 
-	got, err := c.Release(ctx, "missing", "job", AnyToken)
+	got, err := c.Release(ctx, "missing", "job", AnyToken, ReleaseOptions{})
 	wantErr(t, err, nil)
 	wantEqual(t, "release in a missing semaphore", got, NotFound)
 }
@@ -92,7 +92,7 @@ func TestCommandIsRepeatedOnlyIfALateCopyIsHarmless(t *testing.T) {
 	t.Parallel()
 	const lookUp = "SEM.HOLDERS s CURSOR 0 MATCH h COUNT 500"
 	release := func(c *Client) error {
-		_, err := c.Release(t.Context(), "s", "h", AnyToken)
+		_, err := c.Release(t.Context(), "s", "h", AnyToken, ReleaseOptions{})
 		return err
 	}
 	cancel := func(c *Client) error {

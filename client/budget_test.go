@@ -53,7 +53,7 @@ func TestReleaseByHolderSettlesOnce(t *testing.T) {
 	p := acquire(t, f.direct, Cost(300))
 	wantErr(t, detach(p), nil)
 	for _, want := range []Removal{Removed, NotFound} {
-		result, err := f.direct.Release(t.Context(), "s", p.Holder(), AnyToken, RealCost(200))
+		result, err := f.direct.Release(t.Context(), "s", p.Holder(), AnyToken, ReleaseOptions{Cost: new(int64(200))})
 		wantErr(t, err, nil)
 		wantEqual(t, "Release", result, want)
 	}

@@ -25,7 +25,7 @@ func TestLostReply(t *testing.T) {
 		_, err := connect(t, scripted(t, lost, one).Addr()).Delete(t.Context(), "s", true)
 		wantErr(t, err, ErrUncertain)
 
-		result, _ := connect(t, scripted(t, lost, zero).Addr()).Release(t.Context(), "s", "h", 7)
+		result, _ := connect(t, scripted(t, lost, zero).Addr()).Release(t.Context(), "s", "h", 7, ReleaseOptions{})
 		wantEqual(t, "Release", result, MaybeRemoved)
 
 		c := open(t, Config{Addrs: []string{scripted(t, lost).Addr()}, RetryTimeout: -1})

@@ -252,17 +252,12 @@ func (s *permitState) release() error {
 		return lost
 	}
 
-	var options []ReleaseOption
-	if s.realCost != nil {
-		options = append(options, RealCost(*s.realCost))
-	}
-
 	// Send the release even if the lease has run out here. A renewal whose reply was lost may have extended it
 	// on the server.
 	timeout := min(max(s.remaining(), cleanupTimeout), releaseTimeout)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), timeout, ErrUnavailable)
 	defer cancel()
-	result, err := s.client.Release(ctx, s.request.name, s.request.holder, s.grant.token, options...)
+	result, err := s.client.Release(ctx, s.request.name, s.request.holder, s.grant.token, ReleaseOptions{Cost: s.realCost})
 
 	switch {
 	case s.unguarded:

@@ -160,7 +160,7 @@ func TestReasonOfALossComesFromTheServer(t *testing.T) {
 		wantErr(f, err, nil)
 	}
 	release := func(f *fixture, _ func(time.Duration)) {
-		_, err := f.direct.ForceRelease(f.Context(), "s", "h", AnyToken)
+		_, err := f.direct.Release(f.Context(), "s", "h", AnyToken, ReleaseOptions{Force: true})
 		wantErr(f, err, nil)
 	}
 

@@ -74,7 +74,7 @@ func (f *fixture) occupy(name string) *client.Permit {
 func (f *fixture) takeAway(name string) {
 	for holder, err := range f.client.Holders(f.Context(), name) {
 		wantErr(f, err, nil)
-		_, err = f.client.ForceRelease(f.Context(), name, holder.Holder, client.AnyToken)
+		_, err = f.client.Release(f.Context(), name, holder.Holder, client.AnyToken, client.ReleaseOptions{Force: true})
 		wantErr(f, err, nil)
 	}
 }

@@ -48,15 +48,7 @@ who took the permit. A script that releases its own permit passes --own.`,
 }
 
 func (opts *releaseOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	release := c.ForceRelease
-	if opts.own {
-		release = c.Release
-	}
-	var options []client.ReleaseOption
-	if opts.cost != nil {
-		options = append(options, client.RealCost(*opts.cost))
-	}
-	result, err := release(ctx, opts.name, opts.holder, opts.token, options...)
+	result, err := c.Release(ctx, opts.name, opts.holder, opts.token, client.ReleaseOptions{Force: !opts.own, Cost: opts.cost})
 	if err != nil {
 		return err
 	}

@@ -189,7 +189,7 @@ func (l *Load) hold(holder string) {
 func (l *Load) ChangeAfterBackup() {
 	l.hold("forgotten")
 	delete(l.holders, "forgotten")
-	must(l.Client.Release(l.t.Context(), "pool", "first", l.holders["first"]))
+	must(l.Client.Release(l.t.Context(), "pool", "first", l.holders["first"], client.ReleaseOptions{}))
 	must(l.Client.Resize(l.t.Context(), "pool", 9, client.Settings{}))
 }
 
