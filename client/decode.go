@@ -95,19 +95,19 @@ func (t tuple) assign(array []any) bool {
 }
 
 // assign reads alternating names and values.
-func (f *Fields) assign(array []any) bool {
+func (f *fieldList) assign(array []any) bool {
 	for pair := range slices.Chunk(array, 2) {
-		var field Field
-		if !assign(pair, tuple{&field.Name, &field.Value}) {
+		var entry field
+		if !assign(pair, tuple{&entry.name, &entry.value}) {
 			return false
 		}
-		*f = append(*f, field)
+		*f = append(*f, entry)
 	}
 	return true
 }
 
 func (info *Info) assign(array []any) bool {
-	var fields Fields
+	var fields fieldList
 	ok := fields.assign(array)
 	*info = newInfo(fields)
 	return ok

@@ -1,6 +1,9 @@
 package client
 
-import "time"
+import (
+	"iter"
+	"time"
+)
 
 // Info is the state of a semaphore, as reported by SEM.INFO.
 type Info struct {
@@ -35,8 +38,19 @@ type Info struct {
 	Revision int64    // rises with every change of the settings, the groups or a pause
 	Counters Counters
 
-	// Fields is the reply as it was sent, including fields that this package does not know.
-	Fields Fields
+	reply fieldList
+}
+
+// Fields iterates over the reply as the server sent it, including fields that this package does not know. A value is an
+// int64 or a string. The command reference lists the names.
+func (info Info) Fields() iter.Seq2[string, any] {
+	return func(yield func(string, any) bool) {
+		for _, field := range info.reply {
+			if !yield(field.name, field.value) {
+				return
+			}
+		}
+	}
 }
 
 // CapacitySource says who sets the capacity of a semaphore.
@@ -77,49 +91,49 @@ type Counters struct {
 	HeldTotal time.Duration // time for which permits were held
 }
 
-func newInfo(f Fields) Info {
+func newInfo(f fieldList) Info {
 	return Info{
-		Name:            f.Text("name"),
-		Usage:           Usage{Capacity: f.Int("capacity"), InUse: f.Int("in_use"), Available: f.Int("available")},
-		CapacitySource:  CapacitySource(f.Text("capacity_source")),
-		Excess:          f.Int("excess"),
-		Quarantined:     f.Int("quarantined"),
-		Missing:         f.Int("missing"),
-		Surplus:         f.Int("surplus"),
-		Holders:         f.Int("holders"),
-		Waiters:         f.Int("waiters"),
-		LostNodeWaiters: f.Int("lost_node_waiters"),
-		Groups:          f.Int("groups"),
-		FencingRows:     f.Int("fencing_rows"),
-		LastToken:       f.Int("last_token"),
-		MinToken:        f.Int("min_token"),
-		WaitReason:      WaitReason(f.Text("wait_reason")),
-		BudgetAvailable: f.Int("budget_available"),
+		Name:            f.text("name"),
+		Usage:           Usage{Capacity: f.number("capacity"), InUse: f.number("in_use"), Available: f.number("available")},
+		CapacitySource:  CapacitySource(f.text("capacity_source")),
+		Excess:          f.number("excess"),
+		Quarantined:     f.number("quarantined"),
+		Missing:         f.number("missing"),
+		Surplus:         f.number("surplus"),
+		Holders:         f.number("holders"),
+		Waiters:         f.number("waiters"),
+		LostNodeWaiters: f.number("lost_node_waiters"),
+		Groups:          f.number("groups"),
+		FencingRows:     f.number("fencing_rows"),
+		LastToken:       f.number("last_token"),
+		MinToken:        f.number("min_token"),
+		WaitReason:      WaitReason(f.text("wait_reason")),
+		BudgetAvailable: f.number("budget_available"),
 		OldestWait:      f.duration("oldest_wait_ms"),
 		NextExpiry:      f.duration("next_expiry_ms"),
 		NextStart:       f.duration("next_start_ms"),
 		Paused:          f.duration("paused_ms"),
 		Recovery:        f.duration("recovery_ms"),
 		Settings:        newSettings(f),
-		Revision:        f.Int("revision"),
+		Revision:        f.number("revision"),
 		Counters: Counters{
-			GrantsImmediate: f.Int("grants_immediate"),
-			GrantsWaited:    f.Int("grants_waited"),
-			Refused:         f.Int("refused"),
-			WaitTimeouts:    f.Int("wait_timeouts"),
-			Releases:        f.Int("releases"),
-			Renewals:        f.Int("renewals"),
-			Expirations:     f.Int("expirations"),
-			Reconciled:      f.Int("reconciled"),
-			CostTotal:       f.Int("cost_total"),
+			GrantsImmediate: f.number("grants_immediate"),
+			GrantsWaited:    f.number("grants_waited"),
+			Refused:         f.number("refused"),
+			WaitTimeouts:    f.number("wait_timeouts"),
+			Releases:        f.number("releases"),
+			Renewals:        f.number("renewals"),
+			Expirations:     f.number("expirations"),
+			Reconciled:      f.number("reconciled"),
+			CostTotal:       f.number("cost_total"),
 			WaitTotal:       f.duration("wait_ms_total"),
 			HeldTotal:       f.duration("held_ms_total"),
 		},
-		Fields: f,
+		reply: f,
 	}
 }
 
-func newSettings(f Fields) Settings {
+func newSettings(f fieldList) Settings {
 	return Settings{
 		Lease:       setting(f, "lease_ms", time.Millisecond),
 		MaxLease:    setting(f, "max_lease_ms", time.Millisecond),
@@ -136,8 +150,8 @@ func newSettings(f Fields) Settings {
 }
 
 // rateSetting reads the three fields of a rate or budget.
-func rateSetting(f Fields, name string) *Rate {
-	return rateIfSet(Rate{Amount: f.Int(name), Period: f.duration(name + "_period_ms"), Burst: f.Int(name + "_burst")})
+func rateSetting(f fieldList, name string) *Rate {
+	return rateIfSet(Rate{Amount: f.number(name), Period: f.duration(name + "_period_ms"), Burst: f.number(name + "_burst")})
 }
 
 // rateIfSet returns nil for a rate or budget that the server reports as unset.
@@ -150,12 +164,39 @@ func rateIfSet(rate Rate) *Rate {
 
 // setting returns an integer field multiplied by unit. It returns nil if the field is missing or -1, which means
 // unset.
-func setting[T ~int64](f Fields, name string, unit T) *T {
-	n, ok := f.Value(name).(int64)
+func setting[T ~int64](f fieldList, name string, unit T) *T {
+	n, ok := f.value(name).(int64)
 	if !ok || n < 0 {
 		return nil
 	}
 	return new(T(n) * unit)
 }
 
-func (f Fields) duration(name string) time.Duration { return fromMillis(f.Int(name)) }
+// fieldList is a map reply in the server's order. Its methods return the zero value for a missing field.
+type fieldList []field
+
+type field struct {
+	name  string
+	value any
+}
+
+func (f fieldList) value(name string) any {
+	for _, field := range f {
+		if field.name == name {
+			return field.value
+		}
+	}
+	return nil
+}
+
+func (f fieldList) number(name string) int64 {
+	n, _ := f.value(name).(int64)
+	return n
+}
+
+func (f fieldList) text(name string) string {
+	s, _ := f.value(name).(string)
+	return s
+}
+
+func (f fieldList) duration(name string) time.Duration { return fromMillis(f.number(name)) }

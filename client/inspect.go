@@ -12,37 +12,6 @@ import (
 // pageSize is the number of rows requested at a time.
 const pageSize = 500
 
-// Field is one entry of a map reply.
-type Field struct {
-	Name  string
-	Value any // int64 or string
-}
-
-// Fields is a map reply in the server's order. The command reference lists the field names.
-type Fields []Field
-
-// Value returns the named field, or nil if it is missing.
-func (f Fields) Value(name string) any {
-	for _, field := range f {
-		if field.Name == name {
-			return field.Value
-		}
-	}
-	return nil
-}
-
-// Int returns the named integer field, or 0 if it is missing.
-func (f Fields) Int(name string) int64 {
-	n, _ := f.Value(name).(int64)
-	return n
-}
-
-// Text returns the named string field, or "" if it is missing.
-func (f Fields) Text(name string) string {
-	s, _ := f.Value(name).(string)
-	return s
-}
-
 // HolderInfo describes a current grant.
 type HolderInfo struct {
 	Holder    string

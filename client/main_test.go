@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -72,7 +73,7 @@ func (f *fixture) info(field string) int64 {
 	f.Helper()
 	info, err := f.direct.Info(f.Context(), "s")
 	wantErr(f, err, nil)
-	return info.Fields.Int(field)
+	return maps.Collect(info.Fields())[field].(int64)
 }
 
 // await waits until a field of SEM.INFO has the given value.

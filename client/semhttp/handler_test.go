@@ -22,7 +22,7 @@ func TestHandlerHoldsThePermitToTheLastByte(t *testing.T) {
 
 	resp := send(t, server, plainGet).response()
 	wantNext(t, resp.Body, "first")
-	wantEqual(t, "in_use", f.info("s").Int("in_use"), 1)
+	wantEqual(t, "in_use", f.info("s").InUse, 1)
 
 	close(finish)
 	wantEqual(t, "rest", readAll(t, resp.Body), "last")
@@ -416,7 +416,7 @@ func TestTimeoutAtALaterLimitRefundsTheEarlierOne(t *testing.T) {
 	wantRejection(t, send(t, f.serveLimited(ok), plainGet).response(), http.StatusTooManyRequests, "NOPERMIT")
 
 	f.await("budget", "releases", 1)
-	wantEqual(t, "budget_available", f.info("budget").Int("budget_available"), 1000)
+	wantEqual(t, "budget_available", f.info("budget").BudgetAvailable, 1000)
 }
 
 func TestAllLimitsShareOneDeadline(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -79,24 +80,24 @@ func (f *fixture) takeAway(name string) {
 	}
 }
 
-func (f *fixture) info(name string) client.Fields {
+func (f *fixture) info(name string) client.Info {
 	f.Helper()
 	info, err := f.client.Info(f.Context(), name)
 	wantErr(f, err, nil)
-	return info.Fields
+	return info
 }
 
 // await waits until a field of SEM.INFO has the given value.
 func (f *fixture) await(name, field string, want int64) {
 	f.Helper()
-	testutil.Until(f, fmt.Sprint(field, " of ", name, " is ", want), func() bool { return f.info(name).Int(field) == want })
+	testutil.Until(f, fmt.Sprint(field, " of ", name, " is ", want), func() bool { return maps.Collect(f.info(name).Fields())[field] == want })
 }
 
 // awaitReleased waits until the permit of "s" is free, and checks that it did not expire.
 func (f *fixture) awaitReleased() {
 	f.Helper()
 	f.await("s", "in_use", 0)
-	wantEqual(f, "expirations", f.info("s").Int("expirations"), 0)
+	wantEqual(f, "expirations", f.info("s").Counters.Expirations, 0)
 }
 
 // reservedBytes returns the memory that the Limiter counts for waiting bodies.

@@ -65,8 +65,8 @@ func millis(d time.Duration) int64 {
 // that a newer server has added.
 func infoObject(info client.Info) object {
 	var o object
-	for _, field := range info.Fields {
-		o = append(o, member(field))
+	for name, value := range info.Fields() {
+		o = append(o, member{name, value})
 	}
 	return o
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -147,7 +148,7 @@ func (f *fixture) occupy() *client.Permit {
 func (f *fixture) await(field string, want int64) {
 	f.Helper()
 	testutil.Until(f, fmt.Sprint(field, " is ", want), func() bool {
-		return must(f.client.Info(f.Context(), "s")).Fields.Int(field) == want
+		return maps.Collect(must(f.client.Info(f.Context(), "s")).Fields())[field].(int64) == want
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -35,7 +36,7 @@ func (f *fixture) setBudget(tokens int64) {
 func (f *fixture) wantCost(releases, want int64) {
 	f.Helper()
 	f.await("releases", releases)
-	if got := must(f.client.Info(f.Context(), "s")).Fields.Int("cost_total"); got != want {
+	if got := maps.Collect(must(f.client.Info(f.Context(), "s")).Fields())["cost_total"].(int64); got != want {
 		f.Errorf("the cost is %d, want %d", got, want)
 	}
 }
