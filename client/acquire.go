@@ -300,7 +300,7 @@ func (a *acquisition) explain(reply *Error) error {
 	switch {
 	case errors.Is(reply, errQueueFull):
 		return a.noPermit(fmt.Errorf("%w: %w", ErrQueueFull, reply))
-	case errors.Is(reply, ErrUnblocked):
+	case errors.Is(reply, errUnblocked):
 		return a.noPermit(fmt.Errorf("%w: %w", ErrNoPermit, reply))
 	case errors.Is(reply, ErrInUse):
 		return ErrHolderInUse

@@ -39,7 +39,7 @@ func TestGrantIsRenewedOnlyAfterLongWait(t *testing.T) {
 	for waited, renewals := range map[time.Duration]int64{time.Minute: 0, 7 * time.Minute: 1} {
 		t.Run(waited.String(), func(t *testing.T) {
 			f := setup(t)
-			first := acquire(t, f.direct, Persist())
+			first := acquire(t, f.direct, Lease(Forever))
 			c, advance := connectWithClock(t, f.addr)
 			waiter := start(t.Context(), t, c, Wait(time.Hour), Lease(time.Hour))
 			f.await("waiters", 1)
@@ -125,7 +125,7 @@ func TestCancelRacingWithGrantLeaksNothing(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			if p, err := f.direct.Acquire(ctx, "s", append(options, Wait(time.Minute), Persist())...); err == nil {
+			if p, err := f.direct.Acquire(ctx, "s", append(options, Wait(time.Minute), Lease(Forever))...); err == nil {
 				p.Release()
 			}
 		})
@@ -205,7 +205,7 @@ func TestWaitThatCannotBeCanceledReleasesItsGrant(t *testing.T) {
 	f := setup(t, semservertest.ACLFile(file))
 	p := acquire(t, f.direct)
 	ctx, cancel := context.WithCancel(t.Context())
-	waiter := start(ctx, t, f.direct, Persist())
+	waiter := start(ctx, t, f.direct, Lease(Forever))
 	f.await("waiters", 1)
 
 	cancel()

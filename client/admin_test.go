@@ -64,7 +64,7 @@ func TestReleaseByNameFindsTheHolder(t *testing.T) {
 
 	// These fill the first page, and their label matches the first of the holders below.
 	for range pageSize {
-		acquire(t, c, Label("job"), Persist())
+		acquire(t, c, Label("job"), Lease(Forever))
 	}
 
 	for _, holder := range []string{"job", `a[b]\c?`, "\xff*", strings.Repeat("*", semaphore.MaxName)} {

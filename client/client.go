@@ -103,15 +103,6 @@ func newClient(config Config, now func() time.Duration) (*Client, error) {
 	return c, nil
 }
 
-// Addrs returns the servers as host:port or as the path of a socket. It omits logins, so it is safe to log.
-func (c *Client) Addrs() []string {
-	addrs := make([]string, len(c.failover.servers))
-	for i, s := range c.failover.servers {
-		addrs[i] = s.addr
-	}
-	return addrs
-}
-
 // Ready returns nil if the client is connected to a server that passes its health checks. Otherwise it waits for such
 // a connection, until ctx ends or an outage begins. It sends nothing on an existing connection, so a readiness probe
 // can call it as often as it likes.

@@ -73,8 +73,6 @@ var (
 	ErrOutOfMemory = &Error{Code: "OOM", Message: "the server has reached its memory quota"}
 	// ErrSuperseded means that a newer request with the same holder ID has replaced this one in the queue.
 	ErrSuperseded = &Error{Code: "SUPERSEDED", Message: "a newer request from the same holder has replaced this one"}
-	// ErrUnblocked means that an operator has ended the wait with CLIENT UNBLOCK.
-	ErrUnblocked = &Error{Code: "UNBLOCKED", Message: "the wait was ended by CLIENT UNBLOCK"}
 )
 
 // Error replies that the client handles itself.
@@ -82,6 +80,7 @@ var (
 	errBadArgument    = &Error{Code: "ERR"}
 	errNoPermission   = &Error{Code: "NOPERM"}
 	errQueueFull      = &Error{Code: "QUEUEFULL"}
+	errUnblocked      = &Error{Code: "UNBLOCKED"}
 	errMaxClients     = &Error{Code: "MAXCLIENTS"}
 	errClusterDown    = &Error{Code: "CLUSTERDOWN"} // the command was not applied
 	errShutdown       = &Error{Code: "SHUTDOWN"}    // the command was not applied

@@ -41,10 +41,11 @@ func TestUnavailableNamesEveryServer(t *testing.T) {
 	leaderless.SetHealth(down)
 	silent := scripted(t, zero)
 	silent.SetHealth("")
-	c := open(t, Config{Addrs: []string{"/missing", leaderless.Addr(), silent.Addr()}, RetryTimeout: time.Millisecond})
+	addrs := []string{"/missing", leaderless.Addr(), silent.Addr()}
+	c := open(t, Config{Addrs: addrs, RetryTimeout: time.Millisecond})
 	_, err := c.Info(t.Context(), "s")
 	wantErr(t, err, ErrUnavailable)
-	for _, addr := range c.Addrs() {
+	for _, addr := range addrs {
 		if !strings.Contains(err.Error(), addr+": ") {
 			t.Errorf("error %q does not mention %s", err, addr)
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"iter"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -161,29 +160,6 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 		infos = append(infos, info)
 	}
 	return infos, nil
-}
-
-// PingResult is the result of pinging one server.
-type PingResult struct {
-	Addr string
-	Err  error // nil if the server replied
-}
-
-// Ping pings all servers concurrently, without retries. Results are in the order of Config.Addrs.
-func (c *Client) Ping(ctx context.Context) []PingResult {
-	results := make([]PingResult, len(c.failover.servers))
-	var wg sync.WaitGroup
-	for i, s := range c.failover.servers {
-		wg.Go(func() {
-			socket, _, err := s.dial(ctx, probeAlive)
-			if err == nil {
-				socket.Abort()
-			}
-			results[i] = PingResult{Addr: s.addr, Err: err}
-		})
-	}
-	wg.Wait()
-	return results
 }
 
 // fetchPage runs a command that replies with a cursor and a list of rows.

@@ -11,7 +11,7 @@ func TestHoldersPaginates(t *testing.T) {
 	f.direct.Resize(t.Context(), "s", pageSize+1, Settings{})
 	want := map[string]HolderInfo{}
 	for range pageSize + 1 {
-		p := acquire(t, f.direct, Persist(), Label("x"))
+		p := acquire(t, f.direct, Lease(Forever), Label("x"))
 		want[p.Holder()] = HolderInfo{Holder: p.Holder(), Token: p.Token(), Slot: p.Slot(), Permits: 1, Remaining: Forever, Label: "x", Cost: 1}
 	}
 	for h, err := range f.direct.Holders(t.Context(), "s") {
@@ -47,10 +47,4 @@ func TestInfo(t *testing.T) {
 	wantEqual(t, "MaxLease", *info.Settings.MaxLease, time.Hour)
 	wantEqual(t, "Rate", *info.Settings.Rate, Rate{Amount: 5, Period: time.Minute, Burst: 1})
 	wantEqual(t, "Lease", info.Settings.Lease, nil)
-}
-
-func TestPing(t *testing.T) {
-	if got := connect(t, setup(t).addr, "/missing").Ping(t.Context()); got[0].Err != nil || got[1].Err == nil {
-		t.Errorf("Ping = %v, want an error for the second server only", got)
-	}
 }

@@ -3,18 +3,16 @@ package client
 import (
 	"fmt"
 	"time"
+
+	"github.com/semserver/semserver/semaphore"
 )
 
 const (
-	// MinLease is the shortest lease that leaves time for a renewal after subtracting Margin.
+	// MinLease is the shortest lease that leaves time for a renewal after subtracting the safety margin.
 	MinLease = 200 * time.Millisecond
 	// Forever is the duration of a lease or wait that has no limit.
 	Forever time.Duration = 1<<63 - 1
 )
-
-// Margin returns how much earlier a permit ends on the client than its lease does on the server:
-// 1% for clock drift, plus 50 ms for the work to react.
-func Margin(lease time.Duration) time.Duration { return lease/100 + 50*time.Millisecond }
 
 // LeaseReason says why a lease is shorter than requested, or why it has ended. A newer server may report others than
 // those below.
@@ -47,7 +45,7 @@ func notHeldError(reason LeaseReason) error {
 }
 
 // deadline returns when the permit ends on the client.
-func (l lease) deadline() time.Duration { return l.after(l.length - Margin(l.length)) }
+func (l lease) deadline() time.Duration { return l.after(l.length - semaphore.LeaseMargin(l.length)) }
 
 // renewAt returns when the next renewal is due.
 func (l lease) renewAt() time.Duration { return l.after(l.length / 3) }
@@ -75,4 +73,4 @@ func (l lease) retryDelay() time.Duration {
 
 // pollInterval is the longest sleep between clock readings. Timers stop while the machine is
 // suspended, so one long timer could fire after the lease has expired.
-func (l lease) pollInterval() time.Duration { return Margin(l.length) / 2 }
+func (l lease) pollInterval() time.Duration { return semaphore.LeaseMargin(l.length) / 2 }

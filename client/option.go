@@ -51,17 +51,13 @@ func Priority(d time.Duration) Option { return func(r *request) { r.priority = d
 func MaxWaiters(n int64) Option { return func(r *request) { r.maxWaiters = n } }
 
 // Lease sets how long the permit stays held if this process crashes. The minimum is MinLease.
-// The default comes from the semaphore or the server.
+// With Forever, the permit never expires. The default comes from the semaphore or the server.
 func Lease(d time.Duration) Option {
 	return func(r *request) {
 		r.lease = d
 		r.hasLease = true
 	}
 }
-
-// Persist acquires a permit that never expires, even if this process crashes.
-// It is the same as Lease(Forever).
-func Persist() Option { return Lease(Forever) }
 
 // Holder sets the holder ID, which is random by default. Callers that use the same ID share one
 // permit, unless they pass Exclusive or Takeover.

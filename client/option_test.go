@@ -12,7 +12,7 @@ func TestRequestSendsOnlyGivenOptions(t *testing.T) {
 	for want, options := range map[string][]Option{
 		"":                                    {nil},
 		" LEASE 1000 WAIT 1 ASYNC tag":        {Lease(time.Second), Wait(time.Microsecond)},
-		" OWNER me PERSIST FRESH":             {Persist(), Takeover(), Exclusive()},
+		" OWNER me PERSIST FRESH":             {Lease(Forever), Takeover(), Exclusive()},
 		" COST 12":                            {Cost(12)},
 		" PERMITS 2 SLOTS CAPACITY 3 LABEL x": {Permits(2), Capacity(3), Label("x")},
 	} {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/testutil"
+	"github.com/semserver/semserver/semaphore"
 )
 
 func TestPermitMatchesServerState(t *testing.T) {
@@ -31,7 +32,7 @@ func TestPermitExpiresDuringPause(t *testing.T) {
 	for _, check := range []func(*Permit) error{(*Permit).Err, (*Permit).Release, detach} {
 		c, advance := connectWithClock(t, scripted(t, granted, one).Addr())
 		p := acquire(t, c, FailOpen()) // a pause is not an outage
-		advance(time.Minute - Margin(time.Minute))
+		advance(time.Minute - semaphore.LeaseMargin(time.Minute))
 		wantErr(t, check(p), ErrNotRenewed)
 		wantErr(t, context.Cause(p.Context()), ErrNotRenewed)
 	}
@@ -57,7 +58,7 @@ func detach(p *Permit) error {
 
 func TestDetach(t *testing.T) {
 	f := setup(t)
-	p := acquire(t, f.direct, Persist())
+	p := acquire(t, f.direct, Lease(Forever))
 	wantEqual(t, "Remaining", p.Remaining(), Forever)
 	wantErr(t, errors.Join(detach(p), p.Release()), nil)
 	wantErr(t, detach(p), ErrReleased)
@@ -140,7 +141,7 @@ func TestFirstCallAfterPauseCancelsTheWork(t *testing.T) {
 }
 
 func TestNoTimeRemainsAfterRelease(t *testing.T) {
-	p := acquire(t, setup(t).direct, Persist())
+	p := acquire(t, setup(t).direct, Lease(Forever))
 	wantErr(t, p.Release(), nil)
 	wantEqual(t, "Remaining", p.Remaining(), 0)
 }
@@ -177,7 +178,7 @@ func TestReleaseAsyncDoesNotWaitButCloseDoes(t *testing.T) {
 	f := setup(t)
 	network := f.proxy()
 	c := connect(t, network.Addr)
-	p := acquire(t, c, Persist())
+	p := acquire(t, c, Lease(Forever))
 
 	network.Silence()
 	p.ReleaseAsync()

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/testutil"
+	"github.com/semserver/semserver/semaphore"
 )
 
 func TestRenewer(t *testing.T) {
 	const length, hour = 30 * time.Second, time.Hour
 	const fail, hang = -1, -2
-	usable := length - Margin(length)
+	usable := length - semaphore.LeaseMargin(length)
 	always := func(d time.Duration) func(time.Duration) time.Duration {
 		return func(time.Duration) time.Duration { return d }
 	}
@@ -127,7 +128,7 @@ func TestRenewedLeaseStartsBeforeRequest(t *testing.T) {
 	advance(20 * time.Second)
 
 	testutil.Until(t, "the lease is renewed", func() bool { return p.Lease() == time.Hour })
-	if got, limit := p.Remaining(), time.Hour-Margin(time.Hour)-10*time.Second; got > limit {
+	if got, limit := p.Remaining(), time.Hour-semaphore.LeaseMargin(time.Hour)-10*time.Second; got > limit {
 		t.Errorf("Remaining = %v, want at most %v", got, limit)
 	}
 }

@@ -14,7 +14,7 @@
 #define SLOTS   2 /* the capacity */
 #define LEASE   3 /* in ticks */
 
-/* client.Margin. It has to cover the drift, which is one tick here. */
+/* semaphore.LeaseMargin. It has to cover the drift, which is one tick here. */
 #ifdef WITHOUT_MARGIN
 #define MARGIN 0
 #else

@@ -95,3 +95,7 @@ func (l Limits) Validate() error {
 	}
 	return nil
 }
+
+// LeaseMargin returns how much earlier a permit ends on the client than its lease does on the server:
+// 1% for clock drift, plus 50 ms for the work to react.
+func LeaseMargin(lease time.Duration) time.Duration { return lease/100 + 50*time.Millisecond }

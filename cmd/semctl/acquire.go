@@ -73,7 +73,7 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 	options := append(opts.request.options(), opts.limit.Options()...)
 	options = append(options, client.Wait(opts.request.wait))
 	if opts.persist {
-		options = append(options, client.Persist())
+		options = append(options, client.Lease(client.Forever))
 	}
 
 	p, err := c.Acquire(ctx, opts.limit.Name, options...)

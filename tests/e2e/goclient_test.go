@@ -28,7 +28,7 @@ func wantErr(t *testing.T, got, want error) {
 // holdAndWait acquires the only permit of a semaphore and queues a second request for it.
 func holdAndWait(t *testing.T, c *client.Client) (held *client.Permit, waiter <-chan error) {
 	t.Helper()
-	held, err := c.Acquire(t.Context(), "s", client.Capacity(1), client.Persist())
+	held, err := c.Acquire(t.Context(), "s", client.Capacity(1), client.Lease(client.Forever))
 	noError(t, err)
 	result := make(chan error, 1)
 	go func() {

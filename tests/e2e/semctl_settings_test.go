@@ -155,7 +155,7 @@ func testResizeGlobUnderLoad(t *testing.T, addr string) {
 	// One permit of each stays held, so that none is idle before the end, however slow the machine is.
 	pins := make([]*client.Permit, count)
 	forEach(func(i int) (err error) {
-		pins[i], err = c.Acquire(t.Context(), name(i), client.Capacity(5), client.Persist())
+		pins[i], err = c.Acquire(t.Context(), name(i), client.Capacity(5), client.Lease(client.Forever))
 		return err
 	})
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // phase is how close a permit is to its end.
@@ -43,7 +44,7 @@ func killLead(lease time.Duration) time.Duration {
 // the lease. The renewal gets at least another eighth of the lease to succeed, before the job receives the stop
 // signal.
 func MaxGrace(lease time.Duration) time.Duration {
-	spare := lease - lease/3 - lease/8 - client.Margin(lease) - killLead(lease)
+	spare := lease - lease/3 - lease/8 - semaphore.LeaseMargin(lease) - killLead(lease)
 	return max(0, min(lease/2, spare)).Truncate(time.Millisecond)
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/semaphore"
 )
 
 func TestDeadlinePhases(t *testing.T) {
@@ -77,7 +78,7 @@ func TestGraceLeavesTimeToRenew(t *testing.T) {
 	for _, lease := range []time.Duration{client.MinLease, 500 * time.Millisecond, 30 * time.Second, time.Hour} {
 		d := newDeadline(lease, 24*time.Hour)
 		elapsed := lease/3 + lease/10
-		if got, _ := d.update(time.Now(), lease-client.Margin(lease)-elapsed, nil); got != phaseRun {
+		if got, _ := d.update(time.Now(), lease-semaphore.LeaseMargin(lease)-elapsed, nil); got != phaseRun {
 			t.Errorf("lease %v: the job is signaled after only %v", lease, elapsed)
 		}
 	}

@@ -7,7 +7,7 @@
 //	     |------------------|---- grace -----|--- lead ----|--- margin ----|
 //
 // The job has the grace period to exit by itself. The lead is the time reserved for SIGKILL to take effect. The
-// margin ([client.Margin]) covers clock drift between this machine and the server.
+// margin ([semaphore.LeaseMargin]) covers clock drift between this machine and the server.
 //
 // Each permit has its own timeline, because the leases can differ. The job follows the one that is furthest along.
 //
