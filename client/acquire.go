@@ -126,7 +126,7 @@ type grant struct {
 	token    int64
 	slots    arrayOf[Slots] // empty if the permits have no slots
 	lease    lease
-	operator int64 // the capacity that an operator has set; not positive if there is none
+	operator int64 // the capacity that an operator has set, or 0
 	replayed bool  // the holder ID already had this grant, and the server has returned it again
 	queued   bool  // the request had to wait for it
 }
@@ -250,44 +250,24 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 	if reply, ok := o.reply.(*Error); ok {
 		return grant{}, a.explain(reply)
 	}
-	if isRefusal(o.reply) {
-		refusal := a.noPermit(ErrNoPermit)
-		if err := decode(o.reply, tuple{&refusal.RetryAfter, &refusal.WaitReason}); err != nil {
-			return grant{}, err
-		}
-		return grant{}, refusal
-	}
 
-	g := grant{lease: lease{start: a.sentAt}, queued: o.queued}
-	var holder string
-	var slot int64
-	fields := tuple{&holder, &g.token, &slot, &g.lease.length, &g.replayed}
-	if a.permits > 1 { // request.args asks for the list of slots only in this case
-		fields = append(fields, &g.slots)
-	}
-	fields = append(fields, &g.lease.reason)
-	if err := decode(o.reply, fields); err != nil {
+	var d details
+	if err := decode(o.reply, &d); err != nil {
 		return grant{}, err
 	}
-	if elements := o.reply.([]any); len(elements) > len(fields) {
-		g.operator, _ = elements[len(fields)].(int64)
+	if d.token == 0 {
+		return grant{}, &NoPermitError{Name: a.name, WaitReason: d.waitReason, RetryAfter: d.retryAfter, Reason: ErrNoPermit}
 	}
-	if a.permits == 1 && slot >= 0 {
-		g.slots = []Slots{{First: slot, Last: slot}}
-	}
+
+	g := d.grant
+	g.lease.start = a.sentAt
+	g.queued = o.queued
 
 	mayBelongToOther := g.replayed && a.mayShareHolder()
 	if !mayBelongToOther {
 		a.ownToken = g.token
 	}
 	return g, nil
-}
-
-// isRefusal reports whether a reply means "no permit". Such a reply is [retry_after_ms, wait_reason], and a grant
-// is longer.
-func isRefusal(reply any) bool {
-	fields, _ := reply.([]any)
-	return len(fields) == 2
 }
 
 // noPermit returns an error that names no limit.
@@ -323,7 +303,7 @@ func (c *Client) restartLease(ctx context.Context, r *request, token int64, leng
 		return lease{}, err
 	}
 	l := lease{start: result.sentAt}
-	err = decode(result.replies[0], tuple{&l.length, &l.reason})
+	err = decode(result.replies[0], &l)
 	return l, err
 }
 

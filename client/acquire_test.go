@@ -59,8 +59,8 @@ func TestOnlyTheAdoptionOfAGrantNamesALength(t *testing.T) {
 		reply string
 		want  string
 	}{
-		{replayed, "SEM.RENEW s h LEASE 60000 TOKEN 6 REASON"},
-		{strings.Replace(granted, ":60000", ":0", 1), "SEM.RENEW s h TOKEN 7 REASON"}, // nothing is left of its lease
+		{replayed, "SEM.RENEW s h LEASE 60000 TOKEN 6 DETAILS"},
+		{strings.Replace(granted, ":60000", ":0", 1), "SEM.RENEW s h TOKEN 7 DETAILS"}, // nothing is left of its lease
 	} {
 		s := scripted(t, tt.reply, minute)
 
@@ -142,7 +142,7 @@ func TestFailedAcquireDoesNotReleaseSharedHolder(t *testing.T) {
 	c := open(t, Config{Addrs: []string{s.Addr()}, RetryTimeout: -1})
 	start(t.Context(), t, c, Holder("h"), Wait(0))(ErrUnavailable)
 	c.Close() // waits for the cleanup
-	wantEqual(t, "commands", fmt.Sprint(s.Commands()), "[SEM.ACQUIRE s HOLDER h RETRYAFTER REASON]")
+	wantEqual(t, "commands", fmt.Sprint(s.Commands()), "[SEM.ACQUIRE s HOLDER h DETAILS]")
 }
 
 func TestFailedTakeoverDoesNotRelease(t *testing.T) {
@@ -293,7 +293,7 @@ func TestFirstRenewalOvertakesFloodOfCommands(t *testing.T) {
 
 		go c.restartLease(t.Context(), &request{name: "s", holder: "h"}, 7, 0)
 
-		wantEqual(t, "next command", fmt.Sprint(server.received()), "[[SEM.RENEW s h TOKEN 7 REASON]]")
+		wantEqual(t, "next command", fmt.Sprint(server.received()), "[[SEM.RENEW s h TOKEN 7 DETAILS]]")
 	})
 }
 

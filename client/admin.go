@@ -319,5 +319,5 @@ func (c *Client) Renew(ctx context.Context, name, holder string, token int64, le
 func renewArgs(name, holder string, token int64, lease time.Duration) []any {
 	args := appendLease([]any{"SEM.RENEW", name, holder}, lease)
 	args = appendToken(args, token)
-	return append(args, "REASON")
+	return append(args, "DETAILS")
 }

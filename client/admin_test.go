@@ -143,12 +143,12 @@ func TestCommandIsRepeatedOnlyIfALateCopyIsHarmless(t *testing.T) {
 		"renewal": {
 			call:     renew(0),
 			replies:  []string{testutil.HangUp, minute},
-			commands: []string{"SEM.RENEW s h TOKEN 7 REASON", "SEM.RENEW s h TOKEN 7 REASON"},
+			commands: []string{"SEM.RENEW s h TOKEN 7 DETAILS", "SEM.RENEW s h TOKEN 7 DETAILS"},
 		},
 		"renewal with a length": {
 			call:     renew(time.Second),
 			replies:  []string{testutil.HangUp, minute},
-			commands: []string{"SEM.RENEW s h LEASE 1000 TOKEN 7 REASON"},
+			commands: []string{"SEM.RENEW s h LEASE 1000 TOKEN 7 DETAILS"},
 			want:     ErrUncertain,
 		},
 	} {

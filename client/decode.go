@@ -123,9 +123,73 @@ func (r *pollResult) assign(array []any) bool {
 	return ok
 }
 
-func (s *Slots) assign(array []any) bool { return assign(array, tuple{&s.First, &s.Last}) }
+func (s *Slots) assign(array []any) bool { return tuple{&s.First, &s.Last}.assign(array) }
 
-func (r *Renewal) assign(array []any) bool { return assign(array, tuple{&r.Lease, &r.Reason}) }
+// details is the reply to SEM.ACQUIRE or SEM.RENEW with DETAILS. A refusal has no token, and a renewal only a lease.
+type details struct {
+	grant
+	retryAfter time.Duration
+	waitReason WaitReason
+}
+
+// assign reads alternating names and values, and skips the names that it does not know.
+func (d *details) assign(array []any) bool {
+	if len(array) == 0 || len(array)%2 != 0 {
+		return false
+	}
+
+	d.lease.reason = LeaseNone // the server omits it
+	for pair := range slices.Chunk(array, 2) {
+		name, ok := pair[0].(string)
+		if !ok {
+			return false
+		}
+		if dest := d.field(name); dest != nil && !assign(pair[1], dest) {
+			return false
+		}
+	}
+	return true
+}
+
+// field returns the destination for the field with this name, or nil.
+func (d *details) field(name string) any {
+	switch name {
+	case "token":
+		return &d.token
+	case "slots":
+		return &d.slots
+	case "replayed":
+		return &d.replayed
+	case "operator_capacity":
+		return &d.operator
+	case "lease_ms":
+		return &d.lease.length
+	case "lease_reason":
+		return &d.lease.reason
+	case "retry_after_ms":
+		return &d.retryAfter
+	case "wait_reason":
+		return &d.waitReason
+	default:
+		return nil
+	}
+}
+
+// assign reads the reply to a renewal. It keeps the start.
+func (l *lease) assign(array []any) bool {
+	var d details
+	ok := d.assign(array)
+	l.length = d.lease.length
+	l.reason = d.lease.reason
+	return ok
+}
+
+func (r *Renewal) assign(array []any) bool {
+	var d details
+	ok := d.assign(array)
+	*r = Renewal{Lease: d.lease.length, Reason: d.lease.reason}
+	return ok
+}
 
 func (u *Usage) assign(array []any) bool {
 	return assign(array, tuple{&u.Capacity, &u.InUse, &u.Available})

@@ -130,12 +130,12 @@ func wantEqual[T comparable](t testing.TB, what string, got, want T) {
 
 // Replies for scripted servers.
 const (
-	granted   = "*6\r\n$1\r\nh\r\n:7\r\n:0\r\n:60000\r\n:0\r\n+none\r\n"
-	replayed  = "*6\r\n$1\r\nh\r\n:6\r\n:0\r\n:60000\r\n:1\r\n+none\r\n"
+	granted   = "*4\r\n$5\r\ntoken\r\n:7\r\n$8\r\nlease_ms\r\n:60000\r\n"
+	replayed  = "*6\r\n$5\r\ntoken\r\n:6\r\n$8\r\nlease_ms\r\n:60000\r\n$8\r\nreplayed\r\n:1\r\n"
 	zero      = ":0\r\n"
 	one       = ":1\r\n"
-	minute    = "*2\r\n:60000\r\n+none\r\n"
-	notHeld   = "*2\r\n:0\r\n+not_held\r\n"
+	minute    = "*2\r\n$8\r\nlease_ms\r\n:60000\r\n"
+	notHeld   = "*4\r\n$8\r\nlease_ms\r\n:0\r\n$12\r\nlease_reason\r\n$8\r\nnot_held\r\n"
 	denied    = "-NOPERM not allowed\r\n"
 	conflict  = "-CONFLICT another change came first\r\n"
 	down      = "-CLUSTERDOWN no leader\r\n"
@@ -144,7 +144,7 @@ const (
 
 // renewed returns a reply to SEM.RENEW.
 func renewed(length time.Duration, reason LeaseReason) string {
-	return fmt.Sprintf("*2\r\n:%d\r\n+%s\r\n", length.Milliseconds(), reason)
+	return fmt.Sprintf("*4\r\n$8\r\nlease_ms\r\n:%d\r\n$12\r\nlease_reason\r\n+%s\r\n", length.Milliseconds(), reason)
 }
 
 // scripted starts a server that sends the given replies in order, and then repeats the last one.

@@ -250,13 +250,11 @@ func (r *request) validate() error {
 // through SEM.POLL, marked with tag.
 func (r *request) args(wait time.Duration, tag string) []any {
 	args := make([]any, 0, 16) // enough for most requests
-	args = append(args, "SEM.ACQUIRE", r.name, "HOLDER", r.holder)
-	args = append(args, "RETRYAFTER") // makes a refusal say why, and when a retry can succeed
-	args = append(args, "REASON")     // makes a grant say why its lease is short
+	args = append(args, "SEM.ACQUIRE", r.name, "HOLDER", r.holder, "DETAILS")
 	args = r.appendOwner(args)
 	args = appendLease(args, r.lease)
 	if r.permits > 1 {
-		args = append(args, "PERMITS", r.permits, "SLOTS")
+		args = append(args, "PERMITS", r.permits)
 	}
 	if wait > 0 {
 		args = append(args, "WAIT", millis(wait), "ASYNC", tag)

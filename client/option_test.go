@@ -10,18 +10,18 @@ import (
 
 func TestRequestSendsOnlyGivenOptions(t *testing.T) {
 	for want, options := range map[string][]Option{
-		"":                                    {nil},
-		" LEASE 1000 WAIT 1 ASYNC tag":        {Lease(time.Second), Wait(time.Microsecond)},
-		" OWNER me PERSIST FRESH":             {Lease(Forever), Takeover(), Exclusive()},
-		" COST 12":                            {Cost(12)},
-		" PERMITS 2 SLOTS CAPACITY 3 LABEL x": {Permits(2), Capacity(3), Label("x")},
+		"":                              {nil},
+		" LEASE 1000 WAIT 1 ASYNC tag":  {Lease(time.Second), Wait(time.Microsecond)},
+		" OWNER me PERSIST FRESH":       {Lease(Forever), Takeover(), Exclusive()},
+		" COST 12":                      {Cost(12)},
+		" PERMITS 2 CAPACITY 3 LABEL x": {Permits(2), Capacity(3), Label("x")},
 	} {
 		r, err := newRequest("s", append([]Option{Holder("h"), Wait(0)}, options...))
 		wantErr(t, err, nil)
 		if r.owner != "" {
 			r.owner = "me"
 		}
-		wantEqual(t, "command", fmt.Sprint(r.args(r.timeout, "tag")), "[SEM.ACQUIRE s HOLDER h RETRYAFTER REASON"+want+"]")
+		wantEqual(t, "command", fmt.Sprint(r.args(r.timeout, "tag")), "[SEM.ACQUIRE s HOLDER h DETAILS"+want+"]")
 	}
 }
 

@@ -99,7 +99,7 @@ func TestReleaseAtRenewsWhileLeaseIsTooLong(t *testing.T) {
 	s := scripted(t, granted, "-ERR LEASE exceeds MAXLEASE\r\n", renewed(30*time.Millisecond, LeaseNone), minute)
 	p := acquire(t, connect(t, s.Addr()), Holder("h"))
 	wantErr(t, p.ReleaseAt(t.Context(), time.Now().Add(time.Minute)), nil)
-	if got := s.Commands(); len(got) != 4 || got[2] != "SEM.RENEW s h TOKEN 7 REASON" {
+	if got := s.Commands(); len(got) != 4 || got[2] != "SEM.RENEW s h TOKEN 7 DETAILS" {
 		t.Errorf("commands = %q, want a plain renewal between two with LEASE", got)
 	}
 }

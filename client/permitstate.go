@@ -111,7 +111,7 @@ func (s *permitState) renew(ctx context.Context) (lease, error) {
 		return lease{}, unavailable(err)
 	}
 
-	err = decode(replies[0], tuple{&renewed.length, &renewed.reason})
+	err = decode(replies[0], &renewed)
 	return renewed, err
 }
 

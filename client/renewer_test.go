@@ -107,7 +107,7 @@ func TestRenewalNamesNoLengthAndRecoversFromErrorReply(t *testing.T) {
 
 	testutil.Until(t, "the lease is renewed", func() bool { return p.Lease() == time.Hour })
 	for _, got := range s.Commands()[1:] {
-		wantEqual(t, "renewal", got, "SEM.RENEW s h TOKEN 7 REASON")
+		wantEqual(t, "renewal", got, "SEM.RENEW s h TOKEN 7 DETAILS")
 	}
 }
 
@@ -242,7 +242,8 @@ func TestLeaseFollowsMaxLeaseDownAndUp(t *testing.T) {
 
 func TestFailedRenewalDoesNotHideMaxHold(t *testing.T) {
 	t.Parallel()
-	c, advance := connectWithClock(t, scripted(t, strings.Replace(granted, "none", "max_hold", 1), down).Addr())
+	shortened := strings.Replace(granted, "*4", "*6", 1) + "$12\r\nlease_reason\r\n+max_hold\r\n"
+	c, advance := connectWithClock(t, scripted(t, shortened, down).Addr())
 	p := acquire(t, c, FailOpen())
 	advance(20 * time.Second)
 	testutil.Until(t, "a renewal fails", func() bool { return p.RenewErr() != nil })

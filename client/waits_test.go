@@ -74,7 +74,7 @@ func TestWaitBehindWindowIsWithdrawnWithoutSending(t *testing.T) {
 	answer := make(chan struct{})
 	s := testutil.Serve(t, func([]string) string {
 		<-answer
-		return "*2\r\n:0\r\n+capacity\r\n"
+		return "*4\r\n$14\r\nretry_after_ms\r\n:0\r\n$11\r\nwait_reason\r\n$8\r\ncapacity\r\n"
 	})
 	c := connect(t, s.Addr())
 	all := enqueue(t, c, window+2)
@@ -223,10 +223,10 @@ func TestNewRequestDoesNotOvertakeRetry(t *testing.T) {
 		tryOnce(t, ws, "s", "second")
 		tryOnce(t, ws, "other", "third")
 
-		wantEqual(t, "during the backoff", fmt.Sprint(server.received()), "[[SEM.ACQUIRE other HOLDER third RETRYAFTER REASON]]")
+		wantEqual(t, "during the backoff", fmt.Sprint(server.received()), "[[SEM.ACQUIRE other HOLDER third DETAILS]]")
 		time.Sleep(retryDelay)
 		wantEqual(t, "after it", fmt.Sprint(server.received()),
-			"[[SEM.ACQUIRE s HOLDER first RETRYAFTER REASON] [SEM.ACQUIRE s HOLDER second RETRYAFTER REASON]]")
+			"[[SEM.ACQUIRE s HOLDER first DETAILS] [SEM.ACQUIRE s HOLDER second DETAILS]]")
 	})
 }
 

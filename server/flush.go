@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/internal/session"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // unsentGrant is a grant whose reply is still in the write buffer.
@@ -13,6 +14,7 @@ type unsentGrant struct {
 	session.Grant
 	start, end int // offsets of the reply
 	resp3      bool
+	details    bool // the request had DETAILS
 }
 
 // flush writes the buffered replies, and revokes the grants that cannot reach the client. If the write fails,
@@ -46,7 +48,7 @@ func (c *conn) flush() {
 	}
 }
 
-// takeBackUnsent revokes the buffered grants, and replaces each by null, or by UNCERTAIN if it may still be held.
+// takeBackUnsent revokes the buffered grants, and replaces each by a refusal, or by UNCERTAIN if it may still be held.
 func (c *conn) takeBackUnsent() {
 	grants := make([]session.Grant, len(c.unsent))
 	for i, u := range c.unsent {
@@ -63,7 +65,7 @@ func (c *conn) takeBackUnsent() {
 			if errs[i] != nil {
 				c.writeError(errs[i])
 			} else {
-				c.out.NullArray()
+				c.writeNoPermit(u.details, semaphore.Reply{})
 			}
 		})
 		c.out.Replace(u.start, u.end, reply)

@@ -56,7 +56,7 @@ func TestImmediateGrantIsRevokedAfterDisconnect(t *testing.T) {
 	})
 }
 
-func TestHalfClosedClientGetsNullForNewGrants(t *testing.T) {
+func TestHalfClosedClientIsRefusedNewGrants(t *testing.T) {
 	onEveryListener(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
 		r := start(t)
 		a := r.dial(t)
@@ -64,12 +64,14 @@ func TestHalfClosedClientGetsNullForNewGrants(t *testing.T) {
 		a.send("SEM.ACQUIRE k HOLDER held").want(grantOf("held", 1))
 		block, entered := make(chan struct{}), make(chan struct{}, 9)
 		r.fake.before = func() { entered <- struct{}{}; <-block }
-		b := r.dial(t).raw(request("PING") + request("SEM.ACQUIRE k HOLDER b") + request("SEM.ACQUIRE k HOLDER held") + request("SEM.ACQUIRE k HOLDER c") + request("ECHO x"))
+		b := r.dial(t).raw(request("PING") + request("SEM.ACQUIRE k HOLDER b") + request("SEM.ACQUIRE k HOLDER held") + request("SEM.ACQUIRE k HOLDER c DETAILS") + request("ECHO x"))
 		<-entered
 		b.raw(request("ECHO later")) // must be executed, although peekTLS reads it
 		waysToDisconnect()["half-close"](b)
 		close(block)
-		b.want("+PONG\r\n*-1\r\n*5\r\n$4\r\nheld\r\n:1\r\n:0\r\n:30000\r\n:1\r\n*-1\r\n$1\r\nx\r\n$5\r\nlater\r\n")
+		b.want("+PONG\r\n*-1\r\n*5\r\n$4\r\nheld\r\n:1\r\n:0\r\n:30000\r\n:1\r\n")
+		b.want("*4\r\n$14\r\nretry_after_ms\r\n:0\r\n$11\r\nwait_reason\r\n$4\r\nnone\r\n")
+		b.want("$1\r\nx\r\n$5\r\nlater\r\n")
 		b.readToEOF()
 		r.waitFor(t, "k", 1, 0)
 	})

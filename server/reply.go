@@ -28,15 +28,15 @@ func (c *conn) encodeReply(call *command.Call, reply semaphore.Reply) {
 	switch v := reply.Value.(type) {
 	case nil:
 		if _, ok := call.Request.(semaphore.Acquire); ok {
-			c.writeNoPermit(call, reply)
+			c.writeNoPermit(call.Details, reply)
 		} else {
 			c.out.Value(stream.OK)
 		}
 	case *semaphore.Grant:
 		c.writeGrant(call, v, v.Lease)
 	case semaphore.Number:
-		if call.WithReason {
-			c.out.Value(stream.Array{int64(v), reply.LeaseReason.String()})
+		if call.Details {
+			wire.EncodeRenewal(c.out, int64(v), reply.LeaseReason)
 		} else {
 			c.out.Integer(int64(v))
 		}
@@ -67,10 +67,10 @@ func (c *conn) encodeReply(call *command.Call, reply semaphore.Reply) {
 }
 
 // writeNoPermit encodes the reply to an Acquire that got no permit, which is normally null. Only a client that sent
-// RETRYAFTER gets the delay and the reason instead, because other clients treat every reply except null as a grant.
-func (c *conn) writeNoPermit(call *command.Call, reply semaphore.Reply) {
-	if call.WithRetryAfter {
-		c.out.Value(stream.Array{wire.DelayMillis(reply.RetryAfter), reply.WaitReason.String()})
+// DETAILS gets the delay and the reason instead, because other clients treat every reply except null as a grant.
+func (c *conn) writeNoPermit(details bool, reply semaphore.Reply) {
+	if details {
+		wire.EncodeRefusal(c.out, reply.RetryAfter, reply.WaitReason)
 		return
 	}
 	c.out.NullArray()
@@ -81,41 +81,29 @@ func (c *conn) writeGrant(call *command.Call, g *semaphore.Grant, lease time.Dur
 	w := c.out
 	start := w.Len()
 
-	elements := 5
-	if call.WithSlots {
-		elements++
-	}
-	if call.WithReason {
-		elements += 2
-	}
-	w.ArrayHeader(elements)
-	w.Bulk(g.Holder)
-	w.Integer(g.Token)
-	w.Integer(g.Slot())
-	w.Integer(wire.LeaseMillis(lease))
-	w.Bool(g.Replayed)
-	if call.WithSlots {
-		w.Value(slotArray(g.Slots))
-	}
-	if call.WithReason {
-		w.Bulk(g.Reason.String())
-		w.Integer(wire.OperatorCapacity(g))
+	if call.Details {
+		wire.EncodeGrant(w, g, lease)
+	} else {
+		w.ArrayHeader(5)
+		w.Bulk(g.Holder)
+		w.Integer(g.Token)
+		w.Integer(g.Slot())
+		w.Integer(wire.LeaseMillis(lease))
+		w.Bool(g.Replayed)
 	}
 
 	if g.Revocable() {
 		if c.unsent == nil {
 			c.unsent = make([]unsentGrant, 0, len(c.batch.calls))
 		}
-		c.unsent = append(c.unsent, unsentGrant{Grant: session.NewGrant(call, g), start: start, end: w.Len(), resp3: w.RESP3()})
+		c.unsent = append(c.unsent, unsentGrant{
+			Grant:   session.NewGrant(call, g),
+			start:   start,
+			end:     w.Len(),
+			resp3:   w.RESP3(),
+			details: call.Details,
+		})
 	}
-}
-
-func slotArray(slots []semaphore.Range) stream.Array {
-	ranges := make(stream.Array, len(slots))
-	for i, s := range slots {
-		ranges[i] = stream.Array{s.First, s.Last}
-	}
-	return ranges
 }
 
 // writeError encodes and counts an error.
@@ -142,11 +130,18 @@ func asArray(reply any) stream.Array {
 func (c *conn) writeHolders(call *command.Call, page *semaphore.HolderPage) {
 	c.writePageHeader(page.Next, len(page.Rows))
 	for _, r := range page.Rows {
-		row := asArray(wire.NewHolder(r))
-		if call.WithSlots {
-			row = append(row, slotArray(r.Slots))
+		if !call.Details {
+			c.out.Value(asArray(wire.NewHolder(r)))
+			continue
 		}
-		c.out.Value(row)
+
+		fields := wire.Fields(wire.NewHolder(r))
+		c.out.MapHeader(len(fields) + 1)
+		for _, f := range fields {
+			c.out.Bulk(f.Name)
+			c.out.Value(f.Value)
+		}
+		wire.EncodeSlots(c.out, r.Slots)
 	}
 }
 

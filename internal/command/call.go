@@ -16,15 +16,13 @@ type Call struct {
 	Args []string
 
 	// A command that the backend executes has a request, and the options that concern only its reply.
-	Request        semaphore.Request
-	Tag            string     // the value of SEM.ACQUIRE's ASYNC option, or empty
-	WaitDenied     error      // why an Acquire may not wait, or nil; see DisableWait
-	Rows           int        // page size of a listing, such as SEM.HOLDERS; 0 for other requests
-	Match          *glob.Glob // MATCH of a listing, or nil
-	MayWait        bool       // the request is an Acquire with WAIT > 0
-	WithSlots      bool       // SEM.ACQUIRE or SEM.HOLDERS has SLOTS
-	WithReason     bool       // SEM.ACQUIRE or SEM.RENEW has REASON
-	WithRetryAfter bool       // SEM.ACQUIRE has RETRYAFTER
+	Request    semaphore.Request
+	Tag        string     // the value of SEM.ACQUIRE's ASYNC option, or empty
+	WaitDenied error      // why an Acquire may not wait, or nil; see DisableWait
+	Rows       int        // page size of a listing, such as SEM.HOLDERS; 0 for other requests
+	Match      *glob.Glob // MATCH of a listing, or nil
+	MayWait    bool       // the request is an Acquire with WAIT > 0
+	Details    bool       // the reply has named fields, because the command has DETAILS
 
 	// SEM.POLL has neither arguments nor a request.
 	IsPoll      bool

@@ -37,12 +37,8 @@ func parseAcquire(p *Parser) semaphore.Request {
 			r.Label = p.text("LABEL")
 		case "FRESH":
 			r.NewToken = true
-		case "SLOTS":
-			p.call.WithSlots = true
-		case "REASON":
-			p.call.WithReason = true
-		case "RETRYAFTER":
-			p.call.WithRetryAfter = true
+		case "DETAILS":
+			p.call.Details = true
 		case "GROUP":
 			r.Group = p.text("GROUP")
 		case "PRIORITY":
@@ -119,8 +115,8 @@ func parseRenew(p *Parser) semaphore.Request {
 			r.Lease = p.lease(r.Lease)
 		case "TOKEN":
 			r.Token = p.token("TOKEN")
-		case "REASON":
-			p.call.WithReason = true
+		case "DETAILS":
+			p.call.Details = true
 		}
 	}
 	return r
@@ -301,7 +297,7 @@ func parseInfo(p *Parser) semaphore.Request { return semaphore.Inspect{Key: p.ke
 func parseHolders(p *Parser) semaphore.Request {
 	r := semaphore.Holders{Key: p.key()}
 	r.Cursor, r.Count = parsePage(p)
-	r.WithSlots = p.call.WithSlots
+	r.WithSlots = p.call.Details
 	return r
 }
 
@@ -336,8 +332,8 @@ func parsePage(p *Parser) (cursor uint64, count int) {
 			count = int(min(requested, semaphore.MaxCount))
 		case "MATCH":
 			p.call.Match = glob.Compile(p.text("MATCH"))
-		case "SLOTS":
-			p.call.WithSlots = true
+		case "DETAILS":
+			p.call.Details = true
 		}
 	}
 	p.call.Rows = count

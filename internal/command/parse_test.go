@@ -40,7 +40,7 @@ func TestParse(t *testing.T) {
 	ms := time.Millisecond
 	for line, want := range map[string]semaphore.Request{
 		"SEM.ACQUIRE k HOLDER h": semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Label: "127.0.0.1:51234"},
-		"sem.acquire k slots holder h permits 3 wait 3600000 lease 86400000 label l fresh capacity 5": semaphore.Acquire{
+		"sem.acquire k details holder h permits 3 wait 3600000 lease 86400000 label l fresh capacity 5": semaphore.Acquire{
 			Key: "k", Holder: "h", Permits: 3, Wait: time.Hour, Lease: 24 * time.Hour, Label: "l", NewToken: true, Create: true, Capacity: 5},
 		"SEM.ACQUIRE k HOLDER h PERSIST WAIT 0":       semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: semaphore.Persist, Label: "127.0.0.1:51234"},
 		"SEM.ACQUIRE api:x HOLDER h LABEL l":          semaphore.Acquire{Key: "api:x", Holder: "h", Permits: 1, Template: capacityTemplate(20), Label: "l"},
@@ -187,7 +187,7 @@ func TestKeyCache(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add("SEM.ACQUIRE k HOLDER h WAIT 5 LEASE 7 CAPACITY 3 SLOTS")
+	f.Add("SEM.ACQUIRE k HOLDER h WAIT 5 LEASE 7 CAPACITY 3 DETAILS")
 	f.Add("SEM.CREATE k 5 LEASE 1 MAXLEASE 2 MAXHOLD 3 QUARANTINE 0 IDLE 5 MINTOKEN 7 IFABSENT")
 	f.Add("SEM.GROUP k g RATE 1 2 BURST 3 BUDGET 4 5")
 	f.Add("SEM.RENEW k h PERSIST TOKEN 9")

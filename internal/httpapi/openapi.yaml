@@ -369,7 +369,7 @@ paths:
   /v1/semaphores/{name}/holders:
     get:
       operationId: listHolders
-      summary: Lists the holders (SEM.HOLDERS with SLOTS).
+      summary: Lists the holders (SEM.HOLDERS with DETAILS).
       parameters:
         - $ref: "#/components/parameters/name"
         - $ref: "#/components/parameters/rowMatch"

@@ -128,7 +128,7 @@ func listSemaphores(r *request) response {
 	return okResponse(semaphoreList{summaries, newPage(found.Next)})
 }
 
-// holder is a row of SEM.HOLDERS with SLOTS.
+// holder is a row of SEM.HOLDERS with DETAILS.
 type holder struct {
 	wire.Holder
 	Slots []wire.SlotRange `json:"slots"`
@@ -145,7 +145,7 @@ type holderList struct {
 
 func listHolders(r *request) response {
 	rows, next, err := search(r, func(options []string) ([]semaphore.HolderRow, uint64, error) {
-		reply := r.do("SEM.HOLDERS", append(options, "SLOTS")...)
+		reply := r.do("SEM.HOLDERS", append(options, "DETAILS")...)
 		if reply.Err != nil {
 			return nil, 0, reply.Err
 		}
@@ -254,7 +254,7 @@ func getOverview(r *request) response {
 		}
 		command := append([]string{listing, r.key()}, r.pageOptions()...)
 		if listing == "sem.holders" {
-			command = append(command, "SLOTS")
+			command = append(command, "DETAILS")
 		}
 		commands = append(commands, command)
 	}

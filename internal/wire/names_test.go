@@ -54,7 +54,7 @@ func readDoc(t *testing.T, name string) string {
 
 func TestGlossaryListsTheFieldsInOrder(t *testing.T) {
 	glossary := readDoc(t, "glossary.md")
-	for thing, reply := range map[string]any{"grant": Grant{LeaseReason: "max_hold"}, "holder": Holder{}, "waiter": Waiter{}, "group": Group{}, "node": Node{}} {
+	for thing, reply := range map[string]any{"grant": Grant{LeaseReason: "max_hold", OperatorCapacity: 1}, "holder": Holder{}, "waiter": Waiter{}, "group": Group{}, "node": Node{}} {
 		row := "| " + thing + " | `" + strings.Join(names(reply), "`, `") + "` |"
 		if !strings.Contains(glossary, row) {
 			t.Errorf("docs/reference/glossary.md lacks the row %s", row)
@@ -110,6 +110,53 @@ func TestSemaphoreHasEveryNumberOfInfoOnce(t *testing.T) {
 	if sorted := slices.Sorted(slices.Values(got)); !slices.Equal(sorted, want) {
 		t.Errorf("got %v, want each of 1 to %d once", got, count)
 	}
+}
+
+// recorder is an Encoder that keeps the lengths and values in one list.
+type recorder []any
+
+func (r *recorder) MapHeader(pairs int)      { *r = append(*r, pairs) }
+func (r *recorder) ArrayHeader(elements int) { *r = append(*r, elements) }
+func (r *recorder) Bulk(s string)            { *r = append(*r, s) }
+func (r *recorder) Integer(n int64)          { *r = append(*r, n) }
+func (r *recorder) Bool(b bool)              { *r = append(*r, b) }
+
+// wantFields checks that the recorder has a map with these fields, and empties it.
+func (r *recorder) wantFields(t *testing.T, fields []Field) {
+	t.Helper()
+	want := recorder{len(fields)}
+	for _, f := range fields {
+		if slots, ok := f.Value.([]SlotRange); ok {
+			want = append(want, f.Name, len(slots))
+			for _, s := range slots {
+				want = append(want, 2, s.First, s.Last)
+			}
+		} else {
+			want = append(want, f.Name, f.Value)
+		}
+	}
+
+	if !slices.Equal(*r, want) {
+		t.Errorf("got %v, want %v", *r, want)
+	}
+	*r = nil
+}
+
+func TestDetailsHaveTheFieldsOfJSON(t *testing.T) {
+	full := &semaphore.Grant{Holder: "h", Reason: semaphore.LeaseMaxHold, Slots: []semaphore.Range{{First: 11, Last: 12}}}
+	fill(reflect.ValueOf(full).Elem(), new(int64))
+
+	var r recorder
+	for _, grant := range []*semaphore.Grant{{}, full} {
+		EncodeGrant(&r, grant, grant.Lease)
+		r.wantFields(t, Fields(NewGrant(grant)))
+
+		EncodeRenewal(&r, 5, grant.Reason)
+		r.wantFields(t, Fields(Renewal{LeaseMS: 5, LeaseReason: LeaseReason(grant.Reason)}))
+	}
+
+	EncodeRefusal(&r, time.Second, semaphore.WaitPause)
+	r.wantFields(t, Fields(Error{RetryAfterMS: 1000, WaitReason: "pause"})[2:]) // without the code and the message
 }
 
 func TestRoundingFavorsSafety(t *testing.T) {

@@ -2,7 +2,7 @@ package wire
 
 import "github.com/semserver/semserver/semaphore"
 
-// The types in this file are the JSON forms of replies that have no field names in RESP.
+// The types in this file are the JSON forms of replies that have no field names in RESP, or only with DETAILS.
 
 // Grant is the result of a successful acquire.
 type Grant struct {
@@ -46,9 +46,6 @@ func NewGrant(grant *semaphore.Grant) Grant {
 		OperatorCapacity: grant.OperatorCapacity,
 	}
 }
-
-// OperatorCapacity returns the last element of a grant with REASON: the capacity if an operator has set it, or None.
-func OperatorCapacity(grant *semaphore.Grant) int64 { return setting(grant.OperatorCapacity) }
 
 // LeaseReason converts the reason why a lease is short or has ended. It returns "" if there is none.
 func LeaseReason(reason semaphore.LeaseReason) string {

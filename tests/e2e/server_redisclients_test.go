@@ -61,7 +61,7 @@ func TestServerGreetsRedisCLIWithoutAWarning(t *testing.T) {
 func TestServerGivesRedisCLICompletionsAndHints(t *testing.T) {
 	t.Parallel()
 	n := testserver.Start(t)
-	const hint = "SEM.ACQUIRE key [HOLDER id] [PERMITS n] [LEASE ms|PERSIST] [WAIT ms] [ASYNC tag] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]"
+	const hint = "SEM.ACQUIRE key [HOLDER id] [PERMITS n] [LEASE ms|PERSIST] [WAIT ms] [ASYNC tag] [CAPACITY n] [LABEL text] [FRESH]"
 	for _, flags := range []string{"", "-3"} {
 		cli := startRedisCLI(t, n, flags)
 

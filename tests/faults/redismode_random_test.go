@@ -92,7 +92,7 @@ func (c *randomClient) session(addr, holder string) (err error) {
 	}
 	defer c.conn.Close()
 	permits, wait := 1+c.IntN(2), 200*c.Int64N(4)
-	command := []any{"SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", permits, "LEASE", 200 + c.IntN(800), "WAIT", wait, "SLOTS"}
+	command := []any{"SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", permits, "LEASE", 200 + c.IntN(800), "WAIT", wait, "DETAILS"}
 	if c.IntN(5) == 0 { // send all or part of the command, and never read the reply
 		buf := resptest.Encode(nil, command...)
 		_, err := c.conn.Write(buf[:len(buf)-c.IntN(2)*c.IntN(len(buf))])
@@ -100,13 +100,13 @@ func (c *randomClient) session(addr, holder string) (err error) {
 		return err
 	}
 	reply, sent := c.do(command...)
-	if took := time.Since(sent); reply == nil && took < millis(wait) {
-		return fmt.Errorf("%v: got null after only %v", command, took)
+	if took := time.Since(sent); resptest.IsRefusal(reply) && took < millis(wait) {
+		return fmt.Errorf("%v: got a refusal after only %v", command, took)
 	}
-	if reply == nil || redismode.Unavailable(reply) || resptest.IsError(reply, "BACKEND") || resptest.IsError(reply, "OOM") {
+	if resptest.IsRefusal(reply) || redismode.Unavailable(reply) || resptest.IsError(reply, "BACKEND") || resptest.IsError(reply, "OOM") {
 		return nil
 	}
-	g, err := resptest.AsGrant(reply)
+	g, err := resptest.AsDetailedGrant(reply)
 	if err != nil || g.Replayed || len(g.Slots) != permits {
 		return fmt.Errorf("%v: got %v, want a new grant", command, reply)
 	}

@@ -53,14 +53,14 @@ type Grant struct {
 	Slot     int64
 	Leased   int64 // milliseconds
 	Replayed bool
-	Slots    []int64 // only with the SLOTS option
+	Slots    []int64 // only with DETAILS
 }
 
-// AsGrant decodes a grant.
+// AsGrant decodes a plain grant.
 func AsGrant(reply any) (Grant, error) {
 	errNoGrant := fmt.Errorf("got %v, want a grant", reply)
 	parts, _ := reply.([]any)
-	if len(parts) < 5 {
+	if len(parts) != 5 {
 		return Grant{}, errNoGrant
 	}
 
@@ -72,14 +72,34 @@ func AsGrant(reply any) (Grant, error) {
 	if !ok {
 		return Grant{}, errNoGrant
 	}
-	g := Grant{Holder: holder, Token: numbers[0], Slot: numbers[1], Leased: numbers[2], Replayed: numbers[3] == 1}
+	return Grant{Holder: holder, Token: numbers[0], Slot: numbers[1], Leased: numbers[2], Replayed: numbers[3] == 1}, nil
+}
 
-	if len(parts) == 6 {
-		g.Slots, ok = asSlots(parts[5])
-		if !ok {
-			return Grant{}, errNoGrant
+// IsRefusal reports whether the reply to SEM.ACQUIRE with DETAILS means "no permit".
+func IsRefusal(reply any) bool {
+	list, _ := reply.([]any)
+	for i := 0; i < len(list); i += 2 {
+		if list[i] == "retry_after_ms" {
+			return true
 		}
 	}
+	return false
+}
+
+// AsDetailedGrant decodes a grant with DETAILS.
+func AsDetailedGrant(reply any) (Grant, error) {
+	fields := map[string]any{}
+	list, _ := reply.([]any)
+	for i := 0; i+1 < len(list); i += 2 {
+		fields[fmt.Sprint(list[i])] = list[i+1]
+	}
+
+	g, err := AsGrant([]any{fields["holder"], fields["token"], fields["slot"], fields["lease_ms"], fields["replayed"]})
+	slots, ok := asSlots(fields["slots"])
+	if err != nil || !ok {
+		return Grant{}, fmt.Errorf("got %v, want a grant", reply)
+	}
+	g.Slots = slots
 	return g, nil
 }
 
@@ -91,7 +111,7 @@ func asSlots(reply any) (slots []int64, ok bool) {
 	}
 	for _, r := range ranges {
 		ends, ok := asIntegers(r)
-		if !ok || len(ends) != 2 {
+		if !ok || len(ends) != 2 || ends[1] < ends[0] {
 			return nil, false
 		}
 		for slot := ends[0]; slot <= ends[1]; slot++ {

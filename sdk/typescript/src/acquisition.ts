@@ -4,24 +4,13 @@ import type { WaitReason } from "./admin.js";
 import { onAbort } from "./async.js";
 import type { Context } from "./context.js";
 import { isUnreachable, NoPermitError, QueueFullError, rejection, ServerError, warn } from "./errors.js";
-import { Lease, type RenewalReply } from "./lease.js";
+import { grantedLease, Lease } from "./lease.js";
 import { type AcquireOptions, keywordArguments } from "./options.js";
-import { Permit, type SlotRange } from "./permit.js";
-import { type Command, ErrorReply, type Reply } from "./resp.js";
+import { Permit } from "./permit.js";
+import { type Command, ErrorReply, type Fields, toFields } from "./resp.js";
 import type { Outcome } from "./waits.js";
 
 const HOLDER_PREFIX = `${hostname()}-${process.pid}`;
-
-/** The reply to a SEM.ACQUIRE with RETRYAFTER that got no permit. The time is 0 if the server does not know it. */
-type Refusal = [retryAfterMs: number, waitReason: WaitReason];
-
-/** A grant has more fields. */
-const isRefusal = (reply: Reply): reply is Refusal => Array.isArray(reply) && reply.length === 2;
-
-type GrantFields = [holder: string, token: number, slot: number, leaseMs: number, replayed: number];
-/** Only a request with SLOTS gets the ranges. */
-type GrantReply = [...GrantFields, ...Reasons] | [...GrantFields, ranges: SlotRange[], ...Reasons];
-type Reasons = [reason: string, operatorCapacity: number];
 
 /** One call to `Client.acquire`. All attempts use the same holder, so a retry never takes a second permit. */
 export class Acquisition {
@@ -103,8 +92,8 @@ export class Acquisition {
     }
 
     if (outcome.reply instanceof ErrorReply) throw this.#error(outcome.reply);
-    if (isRefusal(outcome.reply)) throw this.#noPermit(outcome.reply, outcome.early);
-    return await this.#accept(outcome.reply as unknown as GrantReply, outcome.sentAt);
+    if (!outcome.reply.has("token")) throw this.#noPermit(outcome.reply, outcome.early);
+    return await this.#accept(outcome.reply, outcome.sentAt);
   }
 
   #command(): Command {
@@ -118,34 +107,34 @@ export class Acquisition {
       MAXWAITERS: maxWaiters,
       LABEL: label,
     });
-    if (permits > 1) options.push("PERMITS", permits, "SLOTS");
-    return ["SEM.ACQUIRE", this.#name, "HOLDER", this.#holder, "RETRYAFTER", "REASON", ...options];
+    if (permits > 1) options.push("PERMITS", permits);
+    return ["SEM.ACQUIRE", this.#name, "HOLDER", this.#holder, "DETAILS", ...options];
   }
 
   /** Turns a grant into a permit with a fresh lease. Returns undefined if the grant has expired on its way. */
-  async #accept(reply: GrantReply, requestedAt: number): Promise<Permit | undefined> {
-    const [, token, slot, leaseMs, replayed, ranges] = reply;
-    const hasRanges = Array.isArray(ranges);
-    const slots: SlotRange[] = hasRanges ? ranges : [[slot, slot]];
-    const [reason, operatorCapacity = -1] = reply.slice(hasRanges ? 6 : 5) as Reasons;
-    this.#warnIfOverruled(operatorCapacity);
+  async #accept(fields: Fields, requestedAt: number): Promise<Permit | undefined> {
+    this.#warnIfOverruled(fields.get("operator_capacity") as number | undefined);
+
+    const token = fields.get("token") as number;
+    const slots = fields.get("slots") as [number, number][];
+    const { leaseMs, reason } = grantedLease(fields);
     const grant = { name: this.#name, holder: this.#holder, token, sentAt: requestedAt, leaseMs, reason };
 
     // After a long wait or a lost reply, the lease has started at an unknown time. A renewal restarts it.
-    const fresh = !replayed && performance.now() - requestedAt < leaseMs / 10;
+    const fresh = !fields.get("replayed") && performance.now() - requestedAt < leaseMs / 10;
     if (!fresh) {
       const { failover } = this.#context;
-      const command = ["SEM.RENEW", this.#name, this.#holder, "TOKEN", token, "REASON"];
+      const command = ["SEM.RENEW", this.#name, this.#holder, "TOKEN", token, "DETAILS"];
       const options = { withinMs: failover.retryWindowMs(), urgent: true, failFast: true };
-      const renewal = await this.#unlessStopped(failover.send<RenewalReply>(command, options));
-      const [renewedMs, renewedReason] = renewal.value;
-      if (renewedMs === 0) {
-        if (performance.now() >= this.#deadline) throw this.#noPermit([0, "none"], false);
+      const renewal = await this.#unlessStopped(failover.send(command, options));
+      const renewed = grantedLease(toFields(renewal.value));
+      if (renewed.leaseMs === 0) {
+        if (performance.now() >= this.#deadline) throw this.#noPermit(new Map(), false);
         return undefined;
       }
       grant.sentAt = renewal.sentAt;
-      grant.leaseMs = renewedMs;
-      grant.reason = renewedReason;
+      grant.leaseMs = renewed.leaseMs;
+      grant.reason = renewed.reason;
     }
 
     // The stop may have come between the last step and now. A closed client must not start a lease.
@@ -169,7 +158,10 @@ export class Acquisition {
   }
 
   /** A timeout and a SEM.CANCEL get the same reply. Only `early` tells them apart. */
-  #noPermit([retryAfterMs, waitReason]: Refusal, early: boolean): NoPermitError {
+  #noPermit(refusal: Fields, early: boolean): NoPermitError {
+    const retryAfterMs = (refusal.get("retry_after_ms") ?? 0) as number; // 0 if the server does not know
+    const waitReason = (refusal.get("wait_reason") ?? "none") as WaitReason;
+
     let message = early
       ? `the wait for "${this.#name}" was canceled on the server`
       : `no permit of "${this.#name}" was granted within ${this.#options.waitMs} ms`;
@@ -179,9 +171,9 @@ export class Acquisition {
   }
 
   /** Warns once for each pair of numbers, and not for each semaphore, because one resize can change thousands. */
-  #warnIfOverruled(actual: number): void {
+  #warnIfOverruled(actual: number | undefined): void {
     const asked = this.#options.capacity;
-    if (asked === undefined || actual <= 0 || actual === asked) return;
+    if (asked === undefined || actual === undefined || actual === asked) return;
 
     const { overruled } = this.#context;
     const pair = `${asked} ${actual}`;

@@ -10,7 +10,7 @@ import {
   integerFrom,
   keywordArguments,
 } from "./options.js";
-import type { Command, Reply } from "./resp.js";
+import { type Command, type Reply, toFields } from "./resp.js";
 
 /** A token bucket that gains `amount` tokens evenly over `periodMs`. 0 tokens in 0 ms switches it off. */
 export interface Rate {
@@ -238,11 +238,9 @@ export function parseUsage(reply: Reply): Usage {
   return { capacity, inUse, available };
 }
 
-/** Parses the reply to SEM.INFO, in which names and values alternate. */
+/** Parses the reply to SEM.INFO. */
 export function parseInfo(reply: Reply): Info {
-  const list = reply as Reply[];
-  const fields = new Map<unknown, unknown>();
-  for (let i = 0; i < list.length; i += 2) fields.set(list[i], list[i + 1]);
+  const fields = toFields(reply);
   const number = (name: string) => Number(fields.get(name) ?? -1);
   const rate = (name: string): Rate | undefined => {
     if (number(name) < 0) return undefined;

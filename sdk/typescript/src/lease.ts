@@ -4,7 +4,7 @@ import type { Context } from "./context.js";
 import { isUnreachable, PermitLostError, warn } from "./errors.js";
 import type { Handle } from "./handle.js";
 import { keywordArguments } from "./options.js";
-import type { Command, Reply } from "./resp.js";
+import { type Command, type Fields, type Reply, toFields } from "./resp.js";
 
 const REJECTED_RENEWAL_DELAY_MS = 1000;
 /** A renewal that stays unanswered for this long, or for a quarter of the remaining lease, has stalled. */
@@ -15,8 +15,10 @@ const MAX_HOLD = "max_hold";
 const REACHED_MAX_HOLD = "it reached the maximum hold time (MAXHOLD)";
 const NOT_HELD = "it expired or was revoked";
 
-/** The reply to SEM.RENEW with REASON. The lease is 0 if the grant has ended. */
-export type RenewalReply = [leaseMs: number, reason: string];
+/** Returns the lease that a grant or a renewal got, which is 0 if the grant has ended, and the server's reason. */
+export function grantedLease(fields: Fields): Pick<Grant, "leaseMs" | "reason"> {
+  return { leaseMs: fields.get("lease_ms") as number, reason: (fields.get("lease_reason") ?? "none") as string };
+}
 
 /** What the server has granted. */
 export interface Grant {
@@ -84,11 +86,11 @@ export class Lease {
     const { failover, lifetime } = context;
     if (failover.outage) await failover.probe();
 
-    const command = ["SEM.RENEW", name, holder, "TOKEN", token, "REASON"];
+    const command = ["SEM.RENEW", name, holder, "TOKEN", token, "DETAILS"];
     const options = { withinMs: failover.retryWindowMs(), urgent: true, failFast: true };
-    const { value, sentAt } = await failover.send<RenewalReply>(command, options);
+    const { value, sentAt } = await failover.send(command, options);
 
-    const [leaseMs, reason] = value;
+    const { leaseMs, reason } = grantedLease(toFields(value));
     if (leaseMs === 0) throw lossError(name, reportedCause(reason));
     lifetime.checkOpen(); // a closed client must not start a lease
     return new Lease(context, { name, holder, token, sentAt, leaseMs, reason }, false);
@@ -182,11 +184,11 @@ export class Lease {
     });
     try {
       // It names no length, because a late copy could then shorten the lease.
-      const { value, sentAt } = await this.#send<RenewalReply>("SEM.RENEW", { withinMs, urgent: true }, ["REASON"]);
+      const { value, sentAt } = await this.#send("SEM.RENEW", { withinMs, urgent: true }, ["DETAILS"]);
       this.#renewalError = undefined;
       if (this.remainingMs() === 0) return;
 
-      const [leaseMs, reason] = value;
+      const { leaseMs, reason } = grantedLease(toFields(value));
       if (leaseMs === 0) this.#lose(reportedCause(reason));
       else this.#restart(sentAt, leaseMs, reason);
     } catch (error) {

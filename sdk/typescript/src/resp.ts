@@ -33,6 +33,17 @@ export function encode(command: Command): string {
   return encoded;
 }
 
+/** The values of a reply, by name. */
+export type Fields = ReadonlyMap<string, Reply>;
+
+/** Returns the fields of a reply in which names and values alternate. */
+export function toFields(reply: Reply): Fields {
+  const list = reply as Reply[];
+  const fields = new Map<string, Reply>();
+  for (let i = 0; i < list.length; i += 2) fields.set(list[i] as string, list[i + 1] as Reply);
+  return fields;
+}
+
 const STATUS = "+".charCodeAt(0);
 const ERROR = "-".charCodeAt(0);
 const INTEGER = ":".charCodeAt(0);

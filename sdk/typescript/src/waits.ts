@@ -3,7 +3,7 @@ import { RETRY_DELAY_MS, RetryDeadline } from "./commands.js";
 import type { Connection } from "./connection.js";
 import { UnavailableError, unanswered } from "./errors.js";
 import type { Failover } from "./failover.js";
-import { type Command, ErrorReply, type Reply } from "./resp.js";
+import { type Command, ErrorReply, type Fields, type Reply, toFields } from "./resp.js";
 
 /** Limits the unanswered acquires, so that a flood of them cannot delay a renewal. */
 const WINDOW = 128;
@@ -16,7 +16,7 @@ type PollReply = [left: number, results: [tag: string, result: Reply][]];
 /** How the server has ended a wait. */
 export interface Outcome {
   /** A grant, a refusal, or an error that is final. */
-  reply: Reply;
+  reply: Fields | ErrorReply;
   /** A time before the answered attempt was sent. */
   sentAt: number;
   /** Whether the reply came before the attempt could have timed out. */
@@ -183,10 +183,11 @@ export class Waits {
     // The tolerance covers the drift between the two clocks.
     const early = performance.now() - sentAt < waitMs * 0.99 - 50;
 
-    const granted = Array.isArray(reply);
+    const result = reply instanceof ErrorReply ? reply : toFields(reply);
+    const granted = !(result instanceof ErrorReply) && result.has("token");
     if (granted) wait.needsCleanup = true; // until a permit takes over the grant
     this.#waits.delete(wait);
-    wait.outcome.resolve({ reply, sentAt, early });
+    wait.outcome.resolve({ reply: result, sentAt, early });
   }
 
   #retryLater(wait: Wait, reason: string): void {

@@ -112,6 +112,15 @@ func (w *Writer) Error(text string) { w.buf = redcon.AppendError(w.buffer(), tex
 // ArrayHeader starts an array. The caller encodes its n elements.
 func (w *Writer) ArrayHeader(n int) { w.buf = redcon.AppendArray(w.buffer(), n) }
 
+// MapHeader starts a map. The caller encodes a key and a value for each pair.
+func (w *Writer) MapHeader(pairs int) {
+	if w.resp3 {
+		w.header('%', int64(pairs))
+	} else {
+		w.ArrayHeader(2 * pairs)
+	}
+}
+
 // BulkHeader starts a string of this size. The caller adds its bytes and then CRLF with Raw, and may flush in between.
 func (w *Writer) BulkHeader(size int64) { w.header('$', size) }
 

@@ -69,7 +69,15 @@ func (s *unsteadyServer) acquire(args []any, index int) (reply string) {
 		label = args[i+1].(string)
 	}
 	s.granted = append(s.granted, label)
-	return fmt.Sprintf("*6\r\n$1\r\nh\r\n:%d\r\n:0\r\n:3600000\r\n:0\r\n$4\r\nnone\r\n", len(s.granted))
+
+	// A library must find the fields by name, so their order is unusual, and the first is unknown.
+	return "*12\r\n" +
+		"$6\r\nfuture\r\n$5\r\ntoken\r\n" +
+		"$8\r\nlease_ms\r\n:3600000\r\n" +
+		"$8\r\nreplayed\r\n:0\r\n" +
+		"$5\r\nslots\r\n*1\r\n*2\r\n:0\r\n:0\r\n" +
+		"$4\r\nslot\r\n:0\r\n" +
+		fmt.Sprintf("$5\r\ntoken\r\n:%d\r\n", len(s.granted))
 }
 
 func orderedLibraries(l library) bool { return l.keepsOrder }

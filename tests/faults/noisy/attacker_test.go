@@ -42,7 +42,7 @@ type attack struct {
 // The outcomes of a request, apart from error codes such as "OOM" and HTTP statuses such as "503".
 const (
 	succeeded    = "succeeded"    // any reply but null or an error
-	null         = "null"         // a null reply
+	null         = "null"         // a null reply, or a refusal with DETAILS
 	disconnected = "disconnected" // the connection failed before the time was up
 	unread       = "unread"       // the attacker did not read the reply
 )
@@ -267,6 +267,9 @@ func (a *attacker) countFailure() {
 }
 
 func outcomeOf(reply any) string {
+	if resptest.IsRefusal(reply) {
+		return null
+	}
 	switch reply := reply.(type) {
 	case nil:
 		return null

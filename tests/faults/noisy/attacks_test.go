@@ -62,7 +62,7 @@ var attacks = []attack{
 			holder := a.newID()
 			a.pipeline(256, func(i int) command {
 				if i%2 == 0 {
-					return command{"SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", 1000, "SLOTS"}
+					return command{"SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", 1000, "DETAILS"}
 				}
 				return command{"SEM.RELEASE", "k", holder}
 			})

@@ -8,7 +8,8 @@ from ._arguments import Plan
 from ._engine import Engine
 from ._errors import NoPermitError, SemserverError, ServerError, UnavailableError, may_fail_open
 from ._failover import jitter
-from ._lease import Lease, minus_margin, now
+from ._lease import Lease, granted_lease, minus_margin, now
+from ._resp import to_fields
 from ._threads import warn
 from ._waits import RETRY_DELAY, Refusal, Request
 
@@ -108,33 +109,33 @@ class Acquisition:
             if now() >= request.deadline:
                 raise _no_permit(f"no permit of {request.name!r} was granted within {self._plan.wait} s", answer)
 
-    async def _accept(self, reply: list[Any]) -> Grant | None:
+    async def _accept(self, fields: dict[str, Any]) -> Grant | None:
         """Return the grant with a lease whose start is known, or None if it has already expired."""
-        _, token, slot, lease_ms, replayed, *rest = reply
-        ranges = rest.pop(0) if isinstance(rest[0], list) else [(slot, slot)]  # only a request with SLOTS gets them
-        reason, *operator_capacity = rest
-        if operator_capacity:
-            self._warn_if_overruled(operator_capacity[0])
-        slots = tuple((first, last) for first, last in ranges)
+        if "operator_capacity" in fields:
+            self._warn_if_overruled(fields["operator_capacity"])
+
+        token = fields["token"]
+        lease_ms, reason = granted_lease(fields)
         lease = Lease(self._request.sent_at, lease_ms, reason)
 
         # After a long wait or a lost reply, the lease started at an unknown time. A renewal restarts it.
         waited_long = now() - self._request.sent_at > lease.length / 10
-        if waited_long or replayed:
+        if waited_long or fields["replayed"]:
             failover = self._engine.failover
-            command = ("SEM.RENEW", self._plan.name, self._holder_id, "TOKEN", token, "REASON")
+            command = ("SEM.RENEW", self._plan.name, self._holder_id, "TOKEN", token, "DETAILS")
             renewal = await failover.call(command, within=failover.retry_window(), urgent=True)
-            lease_ms, reason = renewal.value
+            lease_ms, reason = granted_lease(to_fields(renewal.value))
             if lease_ms == 0:
                 return None
             lease = Lease(renewal.sent_at, lease_ms, reason)
 
-        return Grant(token, slot, slots, lease)
+        slots = tuple(map(tuple, fields["slots"]))
+        return Grant(token, fields["slot"], slots, lease)
 
     def _warn_if_overruled(self, actual: int) -> None:
         """Warn once for each pair of numbers, and not for each semaphore, because one resize can change thousands."""
         asked = self._plan.capacity
-        if asked is None or actual <= 0 or actual == asked or (asked, actual) in self._engine.overruled:
+        if asked is None or actual == asked or (asked, actual) in self._engine.overruled:
             return
         self._engine.overruled.add((asked, actual))
         warn("an operator has set the capacity of %r to %d, so capacity=%d is ignored", self._plan.name, actual, asked)

@@ -9,7 +9,7 @@ from ._engine import Engine
 from ._errors import ServerError
 from ._failover import RETRY_DELAY, jitter
 from ._lease import now
-from ._resp import Command
+from ._resp import Command, to_fields
 
 PAGE_SIZE = 1000  # the most that the server lists at once
 
@@ -206,7 +206,7 @@ async def info(engine: Engine, name: str) -> SemaphoreInfo:
 
 
 def _parse_info(reply: list[Any]) -> SemaphoreInfo:
-    fields = dict(zip(reply[::2], reply[1::2], strict=True))
+    fields = to_fields(reply)
     return SemaphoreInfo(
         name=fields["name"],
         capacity=fields["capacity"],

@@ -14,10 +14,10 @@ from ._arguments import Plan
 from ._engine import Engine
 from ._errors import PermitLostError, SemserverError, may_fail_open
 from ._handle import Handle
-from ._lease import MAX_HOLD, Lease, now
+from ._lease import MAX_HOLD, Lease, granted_lease, now
 from ._loop import CLEANUP_TIMEOUT
 from ._promise import Promise
-from ._resp import Command
+from ._resp import Command, to_fields
 from ._threads import logger, warn
 
 LEAK_WARNING_DELAY = 0.5  # a generator that is collected together with its permit may still release it
@@ -258,10 +258,10 @@ class Holder:
 
         failover = self._engine.failover
         await failover.ready()
-        command = ("SEM.RENEW", self.name, self.id, "TOKEN", handle.token, "REASON")
+        command = ("SEM.RENEW", self.name, self.id, "TOKEN", handle.token, "DETAILS")
         reply = await failover.call(command, within=failover.retry_window(), urgent=True)
 
-        lease_ms, reason = reply.value
+        lease_ms, reason = granted_lease(to_fields(reply.value))
         if lease_ms == 0:
             self._lose_as_reported(reason)
             raise self.loss.result().to_exception()
@@ -289,7 +289,7 @@ class Holder:
                 self._renewal_overdue = True
 
         # It names no length, because a late copy could then shorten the lease.
-        command = ("SEM.RENEW", self.name, self.id, "TOKEN", self.grant.token, "REASON")
+        command = ("SEM.RENEW", self.name, self.id, "TOKEN", self.grant.token, "DETAILS")
         timer = asyncio.get_running_loop().call_later(lease.length / 6, note_overdue)
         try:
             async with asyncio.timeout(lease.remaining):
@@ -303,7 +303,7 @@ class Holder:
         finally:
             timer.cancel()
 
-        lease_ms, reason = reply.value
+        lease_ms, reason = granted_lease(to_fields(reply.value))
         if lease_ms == 0:
             self._lose_as_reported(reason)
         elif not self.detect_loss():

@@ -3,6 +3,7 @@
 import math
 import sys
 import time
+from typing import Any
 
 MAX_HOLD = "max_hold"  # the server's reason for a lease that ends, or has ended, at the grant's MAXHOLD
 
@@ -19,6 +20,11 @@ def now() -> float:
 def minus_margin(seconds: float) -> float:
     """Shorten a time that the server measures, by 1% for clock drift and 50 ms to react."""
     return seconds * 0.99 - 0.05
+
+
+def granted_lease(fields: dict[str, Any]) -> tuple[int, str]:
+    """Return the milliseconds that a grant or a renewal got, and why they are fewer than requested, or "none"."""
+    return fields["lease_ms"], fields.get("lease_reason", "none")
 
 
 class Lease:

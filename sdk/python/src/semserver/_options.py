@@ -46,12 +46,10 @@ def make_plan(name: str, options: AcquireOptions) -> Plan:
     """Check the arguments of an acquire. Raises TypeError or ValueError."""
     given = without_none(options, AcquireOptions.__annotations__)
 
-    arguments: list[str | int] = ["RETRYAFTER", "REASON"]
+    arguments: list[str | int] = ["DETAILS"]
     for option, (keyword, convert) in _SERVER_OPTIONS.items():
         if option in given:
             arguments += [keyword, convert(option, given[option])]
-    if given.get("permits", 1) > 1:
-        arguments.append("SLOTS")
 
     fail_open = given.get("fail_open", False)
     if not isinstance(fail_open, bool):

@@ -90,5 +90,10 @@ def parse(data: bytes, start: int) -> tuple[Any, int]:
     return items, offset
 
 
+def to_fields(reply: list[Any]) -> dict[str, Any]:
+    """Return the fields of a reply in which names and values alternate."""
+    return dict(zip(reply[::2], reply[1::2], strict=True))
+
+
 def _decode(data: bytes) -> str:
     return data.decode(errors="surrogateescape")  # other clients can choose IDs and labels that are not UTF-8

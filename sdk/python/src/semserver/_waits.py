@@ -14,7 +14,7 @@ from ._connection import Connection
 from ._errors import SemserverError, UnavailableError
 from ._failover import Failover
 from ._lease import now
-from ._resp import Command, ErrorReply
+from ._resp import Command, ErrorReply, to_fields
 
 WINDOW = 128  # unanswered acquires, so that a flood of them cannot delay a renewal
 RETRY_DELAY = 0.1  # after an error such as CLUSTERDOWN on a connection that stays open
@@ -22,7 +22,7 @@ POLL = ("SEM.POLL", 1000)
 
 
 class Refusal(NamedTuple):
-    """The reply to a SEM.ACQUIRE with RETRYAFTER that got no permit. A grant has more fields."""
+    """The reply to a SEM.ACQUIRE that got no permit."""
 
     retry_after_ms: int = 0  # 0 if the server does not know
     wait_reason: str = "none"
@@ -148,11 +148,14 @@ class Waits:
         if error is not None:
             request.unrefused_attempts -= 1
             request.answer.set_exception(error)
-        elif len(result) == len(Refusal._fields):
-            request.unrefused_attempts -= 1
-            request.answer.set_result(Refusal(*result))
+            return
+
+        fields = to_fields(result)
+        if "token" in fields:
+            request.answer.set_result(fields)
         else:
-            request.answer.set_result(result)
+            request.unrefused_attempts -= 1
+            request.answer.set_result(Refusal(fields["retry_after_ms"], fields["wait_reason"]))
 
     def _delay(self, request: Request, error: SemserverError) -> None:
         """Retry a request after a short time, together with the others of its semaphore."""

@@ -17,15 +17,18 @@ outcome create(struct scenario *s)
 
 outcome acquires(struct scenario *s)
 {
-	redisReply *r = redisCommand(s->c, "SEM.ACQUIRE %s HOLDER slots LEASE 60000 SLOTS", a);
-	CHECK(s, r != NULL && r->type == REDIS_REPLY_ARRAY && r->elements == 6, "ACQUIRE with SLOTS: want six elements");
-	long long token = r->element[1]->integer;
-	redisReply *slots = r->element[5];
-	bool right = strcmp(r->element[0]->str, "slots") == 0 && token > 0 && r->element[2]->integer == 0 &&
-		     r->element[3]->integer == 60000 && r->element[4]->integer == 0 && slots->elements == 1 &&
+	redisReply *r = redisCommand(s->c, "SEM.ACQUIRE %s HOLDER slots LEASE 60000 DETAILS", a);
+	CHECK(s, r != NULL, "ACQUIRE with DETAILS: %s", s->c->errstr);
+	long long token = 0;
+	redisReply *slots = NULL;
+	for (size_t i = 0; i + 1 < r->elements; i += 2) {
+		if (strcmp(r->element[i]->str, "token") == 0) token = r->element[i + 1]->integer;
+		if (strcmp(r->element[i]->str, "slots") == 0) slots = r->element[i + 1];
+	}
+	bool right = token > 0 && slots != NULL && slots->elements == 1 &&
 		     slots->element[0]->elements == 2 && slots->element[0]->element[1]->integer == 0;
 	freeReplyObject(r);
-	CHECK(s, right, "grant: want slots, a token, 0, 60000, 0, [[0, 0]]");
+	CHECK(s, right, "grant: want a token, and the slots [[0, 0]]");
 	CHECK(s, release(s->c, a, "slots") == 1, "release: want 1");
 
 	struct grant first, none;

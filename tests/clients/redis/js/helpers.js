@@ -34,7 +34,11 @@ async function until(what, holds) {
 
 /** Returns the fields of SEM.INFO by name. */
 async function infoFields(client, key) {
-  const reply = await client.send('SEM.INFO', key);
+  return fields(await client.send('SEM.INFO', key));
+}
+
+/** Returns a map as an object, in RESP2 and RESP3. */
+function fields(reply) {
   if (!Array.isArray(reply)) return { ...reply };
   const found = {};
   for (let i = 0; i < reply.length; i += 2) found[reply[i]] = reply[i + 1];
@@ -55,4 +59,4 @@ function watched(promise) {
   return seen;
 }
 
-module.exports = { variable, address, check, until, infoFields, waited, watched };
+module.exports = { variable, address, check, until, fields, infoFields, waited, watched };

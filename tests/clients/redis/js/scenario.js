@@ -5,7 +5,7 @@
 
 const readline = require('node:readline');
 const { readFileSync } = require('node:fs');
-const { variable, check, until, infoFields, waited, watched } = require('./helpers');
+const { variable, check, until, fields, infoFields, waited, watched } = require('./helpers');
 
 const WAIT = 30_000; // never reached
 const PAIRS = 100;
@@ -82,12 +82,12 @@ class Scenario {
   }
 
   async #acquire() {
-    const grant = await this.#client.send('SEM.ACQUIRE', this.#a, 'HOLDER', 'slots', 'LEASE', 60_000, 'SLOTS');
-    check('token is a positive integer', Number.isSafeInteger(grant[1]) && grant[1] > 0, true);
-    check('grant', grant, ['slots', grant[1], 0, 60_000, 0, [[0, 0]]]);
+    const grant = fields(await this.#client.send('SEM.ACQUIRE', this.#a, 'HOLDER', 'slots', 'LEASE', 60_000, 'DETAILS'));
+    check('token is a positive integer', Number.isSafeInteger(grant.token) && grant.token > 0, true);
+    check('slots', grant.slots, [[0, 0]]);
     check('released', await this.#client.release(this.#a, 'slots'), 1);
     const { token, slot, lease } = await this.#client.acquire(this.#a, 'first');
-    check('token grows', token > grant[1], true);
+    check('token grows', token > grant.token, true);
     check('slot and lease', [slot, lease], [0, 30_000]);
     check('none left', await this.#client.acquire(this.#a, 'nobody'), null);
   }

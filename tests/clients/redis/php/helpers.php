@@ -48,11 +48,13 @@ function until(string $what, callable $holds): void
 /** SEM.INFO by name. */
 function info(Redis $redis, string $key): array
 {
-    $infoFields = [];
-    foreach (array_chunk($redis->rawCommand('SEM.INFO', $key), 2) as [$name, $value]) {
-        $infoFields[$name] = $value;
-    }
-    return $infoFields;
+    return fields($redis->rawCommand('SEM.INFO', $key));
+}
+
+/** Returns the fields of a reply in which names and values alternate. */
+function fields(array $reply): array
+{
+    return array_column(array_chunk($reply, 2), 1, 0);
 }
 
 /** Returns the holder's row from SEM.HOLDERS or SEM.WAITERS, or null. */

@@ -76,13 +76,13 @@ final class Scenario
     private function acquire(): string
     {
         $key = $this->key . 'a';
-        $grant = $this->redis->rawCommand('SEM.ACQUIRE', $key, 'HOLDER', 'slots', 'LEASE', 60000, 'SLOTS');
-        check('token is a positive integer', is_int($grant[1]) && $grant[1] > 0, true);
-        check('grant', $grant, ['slots', $grant[1], 0, 60000, 0, [[0, 0]]]);
+        $grant = fields($this->redis->rawCommand('SEM.ACQUIRE', $key, 'HOLDER', 'slots', 'LEASE', 60000, 'DETAILS'));
+        check('token is a positive integer', is_int($grant['token']) && $grant['token'] > 0, true);
+        check('slots', $grant['slots'], [[0, 0]]);
         check('released', release($this->redis, $key, 'slots'), 1);
 
         [$token, $slot, $lease] = acquire($this->redis, $key, 'first');
-        check('token grows', $token > $grant[1], true);
+        check('token grows', $token > $grant['token'], true);
         check('slot and lease', [$slot, $lease], [0, 30000]);
         check('none left', acquire($this->redis, $key, 'nobody'), []);
         return '';

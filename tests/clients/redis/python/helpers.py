@@ -61,7 +61,11 @@ class Background:
 
 def info_fields(client, key):
     """Returns the fields of SEM.INFO by name."""
-    reply = client.send("SEM.INFO", key)
+    return fields(client.send("SEM.INFO", key))
+
+
+def fields(reply):
+    """Returns a map as a dict, in RESP2 and RESP3."""
     pairs = reply.items() if isinstance(reply, dict) else zip(reply[::2], reply[1::2])
     return {name.decode(): value for name, value in pairs}
 

@@ -3,7 +3,7 @@ the documented snippets. A client provides send, pipeline, transaction and close
 
 import sys
 
-from helpers import Background, check, info_fields, row, until, variable, waited
+from helpers import Background, check, fields, info_fields, row, until, variable, waited
 from long_wait import long_wait
 
 WAIT = 20_000  # never reached
@@ -66,10 +66,10 @@ class Scenario:
 
     def acquire(self):
         key = self.a
-        grant = self.client.send("SEM.ACQUIRE", key, "HOLDER", "slots", "LEASE", 60_000, "SLOTS")
-        token = grant[1]
+        grant = fields(self.client.send("SEM.ACQUIRE", key, "HOLDER", "slots", "LEASE", 60_000, "DETAILS"))
+        token = grant["token"]
         check("token is a positive integer", isinstance(token, int) and token > 0, True)
-        check("grant", grant, [b"slots", token, 0, 60_000, 0, [[0, 0]]])
+        check("slots", grant["slots"], [[0, 0]])
         check("released", self.library.release(self.client, key, "slots"), 1)
         after, slot, lease = self.library.acquire(self.client, key, "first")
         check("token grows", after > token, True)

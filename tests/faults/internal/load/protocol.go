@@ -12,7 +12,7 @@ import (
 func commandArgs(o history.Op) []any {
 	args := []any{"SEM." + string(o.Kind), o.Key}
 	if o.Kind == history.Acquire {
-		args = append(args, "HOLDER", o.Holder, "PERMITS", o.Permits, "LEASE", o.Lease.Milliseconds(), "SLOTS")
+		args = append(args, "HOLDER", o.Holder, "PERMITS", o.Permits, "LEASE", o.Lease.Milliseconds(), "DETAILS")
 		if o.Wait > 0 {
 			args = append(args, "WAIT", o.Wait.Milliseconds())
 		}
@@ -78,34 +78,24 @@ func parseReply(o history.Op, reply any) history.Result {
 }
 
 func parseGrant(reply any) (history.Result, error) {
-	if reply == nil {
+	if resptest.IsRefusal(reply) {
 		return history.Result{Outcome: history.Null}, nil
 	}
+
 	r := history.Result{Outcome: history.Done}
-	row, ok := reply.([]any)
-	if !ok || len(row) != 6 {
-		return r, fmt.Errorf("not a grant")
-	}
-	var first, left, replayed int64
-	var ranges []any
-	if err := scan(row, &r.Grant.Holder, &r.Grant.Token, &first, &left, &replayed, &ranges); err != nil {
+	g, err := resptest.AsDetailedGrant(reply)
+	if err != nil {
 		return r, err
 	}
-	r.Grant.Lease = time.Duration(left) * time.Millisecond
-	r.Grant.Replayed = replayed == 1
-	for _, elem := range ranges {
-		var from, to int64
-		bounds, _ := elem.([]any)
-		if err := scan(bounds, &from, &to); err != nil || to < from || to-from > 1000 {
-			return r, fmt.Errorf("not a range of slots: %v", elem)
-		}
-		for slot := from; slot <= to; slot++ {
-			r.Grant.Slots = append(r.Grant.Slots, slot)
-		}
-	}
-	if len(r.Grant.Slots) == 0 || r.Grant.Slots[0] != first {
+	if len(g.Slots) == 0 || g.Slots[0] != g.Slot {
 		return r, fmt.Errorf("slot does not match the first slot range")
 	}
+
+	r.Grant.Holder = g.Holder
+	r.Grant.Token = g.Token
+	r.Grant.Lease = time.Duration(g.Leased) * time.Millisecond
+	r.Grant.Replayed = g.Replayed
+	r.Grant.Slots = g.Slots
 	return r, nil
 }
 
@@ -168,8 +158,6 @@ func scan(row []any, targets ...any) error {
 	for i, target := range targets {
 		var ok bool
 		switch dst := target.(type) {
-		case *int64:
-			*dst, ok = row[i].(int64)
 		case *string:
 			*dst, ok = row[i].(string)
 		case *[]any:

@@ -67,19 +67,24 @@ func Send(c Client, words ...any) any {
 
 // InfoField returns a field of SEM.INFO.
 func InfoField(c Client, key, name string) int64 {
-	switch reply := Send(c, "SEM.INFO", key).(type) {
+	return field(Send(c, "SEM.INFO", key), name).(int64)
+}
+
+// field returns a value of a map, in any form that a client gives it.
+func field(reply any, name string) any {
+	switch reply := reply.(type) {
 	case map[string]any:
-		return reply[name].(int64)
+		return reply[name]
 	case map[any]any:
-		return reply[name].(int64)
+		return reply[name]
 	case []any:
 		for i := 0; i+1 < len(reply); i += 2 {
 			if reply[i] == name {
-				return reply[i+1].(int64)
+				return reply[i+1]
 			}
 		}
 	}
-	panic(fmt.Errorf("SEM.INFO has no %s", name))
+	panic(fmt.Errorf("%v has no %s", reply, name))
 }
 
 // Waited returns how long a holder has been queued, or -1 if it is not.

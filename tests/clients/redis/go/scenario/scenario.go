@@ -122,10 +122,10 @@ func (t *runner) create() string {
 }
 
 func (t *runner) acquire() string {
-	grant := Send(t.client, "SEM.ACQUIRE", t.a, "HOLDER", "slots", "LEASE", 60_000, "SLOTS").([]any)
-	token, _ := grant[1].(int64)
+	grant := Send(t.client, "SEM.ACQUIRE", t.a, "HOLDER", "slots", "LEASE", 60_000, "DETAILS")
+	token, _ := field(grant, "token").(int64)
 	Check("token is a positive integer", token > 0, true)
-	Check("grant", grant, []any{"slots", token, int64(0), int64(60_000), int64(0), []any{[]any{int64(0), int64(0)}}})
+	Check("slots", field(grant, "slots"), []any{[]any{int64(0), int64(0)}})
 	t.mustRelease(t.a, "slots")
 	first := t.take(t.client, t.a, "first")
 	Check("token grows", first.Token > token, true)

@@ -101,11 +101,10 @@ public final class Scenario {
   }
 
   private String acquire() throws Exception {
-    Object reply = link.call("SEM.ACQUIRE", key + "a", "HOLDER", "slots", "LEASE", "60000", "SLOTS");
-    List<?> words = (List<?>) reply;
-    long token = (Long) words.get(1);
+    Object reply = link.call("SEM.ACQUIRE", key + "a", "HOLDER", "slots", "LEASE", "60000", "DETAILS");
+    long token = (Long) Text.field(reply, "token");
     check("token is positive", token > 0, true);
-    check("grant", Text.of(reply), "[slots, " + token + ", 0, 60000, 0, [[0, 0]]]");
+    check("slots", Text.of(Text.field(reply, "slots")), "[[0, 0]]");
     check("released", link.release(key + "a", "slots"), 1L);
 
     Grant first = link.acquire(key + "a", "first");

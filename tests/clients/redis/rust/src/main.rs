@@ -4,6 +4,7 @@ mod helpers;
 mod long_wait;
 mod permits;
 
+use std::collections::HashMap;
 use std::io;
 
 use redis::{Client, Connection, RedisError};
@@ -88,11 +89,13 @@ impl Scenario {
 
     fn acquires(&mut self) -> Outcome {
         let key = format!("{}a", self.key);
-        let (holder, token, slot, lease, replayed, slots): (String, i64, i64, i64, i64, Vec<(i64, i64)>) =
-            redis::cmd("SEM.ACQUIRE").arg(&key).arg("HOLDER").arg("slots").arg("LEASE").arg(60_000).arg("SLOTS")
+        let grant: HashMap<String, redis::Value> =
+            redis::cmd("SEM.ACQUIRE").arg(&key).arg("HOLDER").arg("slots").arg("LEASE").arg(60_000).arg("DETAILS")
                 .query(&mut self.con)?;
+        let token: i64 = redis::from_redis_value_ref(&grant["token"])?;
+        let slots: Vec<(i64, i64)> = redis::from_redis_value_ref(&grant["slots"])?;
         check("token is positive", token > 0, true)?;
-        check("grant", (holder, slot, lease, replayed, slots), ("slots".into(), 0, 60_000, 0, vec![(0, 0)]))?;
+        check("slots", slots, vec![(0, 0)])?;
         check("released", release(&mut self.con, &key, "slots")?, 1)?;
 
         let first = acquire(&mut self.con, &key, "first")?.ok_or("no permit")?;

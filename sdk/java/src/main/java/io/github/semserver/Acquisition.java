@@ -84,11 +84,11 @@ final class Acquisition {
         sentAt = Millis.now();
         unrefusedAttempts++;
         if (unconfirmed != null) {
-            return List.of("SEM.RENEW", request.name(), holder, "TOKEN", unconfirmed.token(), "REASON");
+            return List.of("SEM.RENEW", request.name(), holder, "TOKEN", unconfirmed.token(), "DETAILS");
         }
 
         var command = new ArrayList<>();
-        Collections.addAll(command, "SEM.ACQUIRE", request.name(), "HOLDER", holder, "RETRYAFTER", "REASON");
+        Collections.addAll(command, "SEM.ACQUIRE", request.name(), "HOLDER", holder, "DETAILS");
         command.addAll(request.arguments());
 
         // After a failover, a request whose wait has passed still tries once. It may have been granted meanwhile.
@@ -109,13 +109,17 @@ final class Acquisition {
         if (outcome instanceof ErrorReply error) {
             unrefusedAttempts--;
             fail(exceptionOf(error));
-        } else if (unconfirmed != null) {
-            onRenewal(GrantedLease.parse((List<?>) outcome));
-        } else if (outcome instanceof List<?> fields && Refusal.matches(fields)) {
+            return;
+        }
+
+        Fields fields = Fields.of(outcome);
+        if (unconfirmed != null) {
+            onRenewal(GrantedLease.parse(fields));
+        } else if (fields.get("token") == null) {
             unrefusedAttempts--;
             onNoPermit(Refusal.parse(fields));
         } else {
-            onGrant(Grant.parse((List<?>) outcome));
+            onGrant(Grant.parse(fields));
         }
     }
 

@@ -170,11 +170,6 @@ public final class DistributedSemaphore {
     private static List<Object> arguments(Map<String, Object> options) {
         var arguments = new ArrayList<>();
         options.forEach((option, value) -> Collections.addAll(arguments, option, value));
-
-        // A grant names only its first slot, unless the request asks for all.
-        if (options.get("PERMITS") instanceof Integer permits && permits > 1) {
-            arguments.add("SLOTS");
-        }
         return List.copyOf(arguments);
     }
 }

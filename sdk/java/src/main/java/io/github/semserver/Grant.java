@@ -20,14 +20,11 @@ record Grant(long token, List<SlotRange> slots, GrantedLease lease, boolean repl
      * @param reason why the lease is shorter than requested or has ended, or "none"
      */
     record GrantedLease(long length, String reason) {
-        /** The server reports a lease that never expires as -1. */
-        static GrantedLease of(long lease, String reason) {
+        /** Parses the reply to SEM.ACQUIRE or SEM.RENEW. The server reports a lease that never expires as -1. */
+        static GrantedLease parse(Fields fields) {
+            long lease = (Long) fields.get("lease_ms");
+            String reason = fields.get("lease_reason") instanceof String text ? text : "none";
             return new GrantedLease(lease < 0 ? Millis.FOREVER : lease, reason);
-        }
-
-        /** Parses the reply to SEM.RENEW with REASON. */
-        static GrantedLease parse(List<?> fields) {
-            return of((Long) fields.get(0), (String) fields.get(1));
         }
 
         /** Returns whether the lease ends, or has ended, at the grant's MAXHOLD. No renewal can extend it. */
@@ -36,25 +33,18 @@ record Grant(long token, List<SlotRange> slots, GrantedLease lease, boolean repl
         }
     }
 
-    /** Parses [holder, token, slot, lease, replayed, slots, reason, capacity]. Only SLOTS adds the slots. */
-    static Grant parse(List<?> fields) {
-        long token = (Long) fields.get(1);
-        long slot = (Long) fields.get(2);
-        boolean hasSlots = fields.get(5) instanceof List<?>;
-        List<?> reasons = fields.subList(hasSlots ? 6 : 5, fields.size());
-        GrantedLease granted = GrantedLease.of((Long) fields.get(3), (String) reasons.get(0));
-        long operatorCapacity = reasons.size() > 1 ? (Long) reasons.get(1) : -1;
-        boolean replayed = (Long) fields.get(4) == 1;
-
+    static Grant parse(Fields fields) {
         var slots = new ArrayList<SlotRange>();
-        if (hasSlots) {
-            for (Object element : (List<?>) fields.get(5)) {
-                List<?> range = (List<?>) element;
-                slots.add(new SlotRange((Long) range.get(0), (Long) range.get(1)));
-            }
-        } else if (slot >= 0) {
-            slots.add(new SlotRange(slot, slot));
+        for (Object element : (List<?>) fields.get("slots")) {
+            List<?> range = (List<?>) element;
+            slots.add(new SlotRange((Long) range.get(0), (Long) range.get(1)));
         }
-        return new Grant(token, List.copyOf(slots), granted, replayed, operatorCapacity);
+
+        return new Grant(
+                fields.number("token"),
+                List.copyOf(slots),
+                GrantedLease.parse(fields),
+                fields.number("replayed") == 1,
+                fields.number("operator_capacity"));
     }
 }

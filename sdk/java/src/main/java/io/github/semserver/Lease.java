@@ -113,11 +113,11 @@ final class Lease {
             return CompletableFuture.completedFuture(placeholder(session, request, handle.holder()));
         }
 
-        List<Object> renewal = List.of("SEM.RENEW", handle.name(), handle.holder(), "TOKEN", handle.token(), "REASON");
+        List<Object> renewal = List.of("SEM.RENEW", handle.name(), handle.holder(), "TOKEN", handle.token(), "DETAILS");
         return session.commands()
                 .submit(Commands.Kind.REQUEST, session.commandTimeout(), renewal)
                 .thenApply(reply -> {
-                    GrantedLease granted = GrantedLease.parse((List<?>) reply.value());
+                    GrantedLease granted = GrantedLease.parse(Fields.of(reply.value()));
                     var grant = new Grant(handle.token(), handle.slots(), granted, false, -1);
                     if (granted.length() == 0) {
                         throw new Lease(session, request, handle.holder(), grant).lost(reportedCause(granted), null);
@@ -304,7 +304,7 @@ final class Lease {
 
         // It names no length, because a late copy could then shorten the lease.
         var renewal = command("SEM.RENEW");
-        renewal.add("REASON");
+        renewal.add("DETAILS");
 
         timer.setAt(deadline); // reports the loss if the renewal does not succeed
         renewing = true;
@@ -329,7 +329,7 @@ final class Lease {
             return;
         }
 
-        GrantedLease granted = GrantedLease.parse((List<?>) reply.value());
+        GrantedLease granted = GrantedLease.parse(Fields.of(reply.value()));
         if (granted.length() > 0) {
             extend(reply.sentAt(), granted);
         } else {

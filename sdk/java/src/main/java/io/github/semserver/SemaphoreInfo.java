@@ -1,9 +1,7 @@
 package io.github.semserver;
 
 import java.time.Duration;
-import java.util.HashMap;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
 
@@ -69,16 +67,11 @@ public record SemaphoreInfo(
             long expirations,
             long costTotal) {}
 
-    /** Parses the reply to SEM.INFO, in which names and values alternate. */
+    /** Parses the reply to SEM.INFO. */
     static SemaphoreInfo parse(List<?> reply) {
-        var values = new HashMap<>();
-        for (int i = 0; i + 1 < reply.size(); i += 2) {
-            values.put(reply.get(i), reply.get(i + 1));
-        }
-
-        var fields = new Fields(values);
+        var fields = new Fields(reply);
         return new SemaphoreInfo(
-                (String) values.get("name"),
+                (String) fields.get("name"),
                 fields.number("capacity"),
                 fields.number("in_use"),
                 fields.number("available"),
@@ -91,55 +84,36 @@ public record SemaphoreInfo(
                 fields.duration("next_expiry_ms"),
                 fields.duration("next_start_ms").orElse(Duration.ZERO),
                 fields.duration("paused_ms").orElse(Duration.ZERO),
-                (String) values.get("wait_reason"),
+                (String) fields.get("wait_reason"),
                 fields.number("budget_available"),
-                fields.settings(),
-                fields.counters());
+                parseSettings(fields),
+                parseCounters(fields));
     }
 
-    private record Fields(Map<Object, Object> values) {
-        /** A missing field is -1, like one that is unset. */
-        long number(String name) {
-            return values.get(name) instanceof Long value ? value : -1;
-        }
+    private static Settings parseSettings(Fields fields) {
+        return new Settings(
+                fields.duration("lease_ms"),
+                fields.duration("max_lease_ms"),
+                fields.duration("max_hold_ms"),
+                fields.duration("quarantine_ms"),
+                fields.duration("idle_ms"),
+                fields.limit("group_limit"),
+                fields.limit("max_waiters"),
+                fields.rate("rate"),
+                fields.rate("budget"),
+                fields.rate("group_rate"),
+                fields.rate("group_budget"));
+    }
 
-        OptionalLong limit(String name) {
-            return number(name) < 0 ? OptionalLong.empty() : OptionalLong.of(number(name));
-        }
-
-        Optional<Duration> duration(String name) {
-            return Millis.toOptional(number(name));
-        }
-
-        Optional<Rate> rate(String name) {
-            return duration(name + "_period_ms").map(period -> new Rate(number(name), period, number(name + "_burst")));
-        }
-
-        Settings settings() {
-            return new Settings(
-                    duration("lease_ms"),
-                    duration("max_lease_ms"),
-                    duration("max_hold_ms"),
-                    duration("quarantine_ms"),
-                    duration("idle_ms"),
-                    limit("group_limit"),
-                    limit("max_waiters"),
-                    rate("rate"),
-                    rate("budget"),
-                    rate("group_rate"),
-                    rate("group_budget"));
-        }
-
-        Counters counters() {
-            return new Counters(
-                    number("grants_immediate"),
-                    number("grants_waited"),
-                    number("refused"),
-                    number("wait_timeouts"),
-                    number("releases"),
-                    number("renewals"),
-                    number("expirations"),
-                    number("cost_total"));
-        }
+    private static Counters parseCounters(Fields fields) {
+        return new Counters(
+                fields.number("grants_immediate"),
+                fields.number("grants_waited"),
+                fields.number("refused"),
+                fields.number("wait_timeouts"),
+                fields.number("releases"),
+                fields.number("renewals"),
+                fields.number("expirations"),
+                fields.number("cost_total"));
     }
 }
