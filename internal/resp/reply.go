@@ -96,9 +96,7 @@ func (c *Conn) read(depth int, shallow bool) (any, error) {
 	case ',':
 		return strconv.ParseFloat(string(h.text), 64)
 	case '$', '=':
-		buf := make([]byte, h.number+int64(len(crlf)))
-		_, err := io.ReadFull(c.in, buf)
-		return string(buf[:h.number]), err
+		return c.readString(int(h.number))
 	case '%':
 		pairs, err := c.readArray(2*h.number, depth)
 		return Map(pairs), err
@@ -169,6 +167,24 @@ func parseHeader(line []byte) (h header, ok bool) {
 	default:
 		return header{}, false
 	}
+}
+
+// readString reads a string and its line ending. It copies the string only once if it fits into the read buffer.
+func (c *Conn) readString(length int) (string, error) {
+	size := length + len(crlf)
+	if size > c.in.Size() {
+		buf := make([]byte, size)
+		_, err := io.ReadFull(c.in, buf)
+		return string(buf[:length]), err
+	}
+
+	buf, err := c.in.Peek(size)
+	if err != nil {
+		return "", err
+	}
+	text := string(buf[:length])
+	_, err = c.in.Discard(size)
+	return text, err
 }
 
 func (c *Conn) readArray(n int64, depth int) ([]any, error) {
