@@ -97,7 +97,7 @@ func newClient(config Config, now func() time.Duration) (*Client, error) {
 
 	c := &Client{logger: cmp.Or(config.Logger, slog.Default()), now: now, alarms: newAlarmClock(now)}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	c.failOpen = newFailOpen(now, c.logger)
+	c.failOpen = newFailOpen(c.logger)
 	c.waits = newWaits(limit, c.failOpen)
 	c.failover = startFailover(servers, limit, c.waits, config.OnOutage)
 	return c, nil

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"container/list"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -11,184 +10,52 @@ import (
 // failOpen decides when requests start without a permit during an outage. It applies FailOpenLimit and
 // FailOpenDelay.
 //
-// A wait that is handed to failOpen is parked, and is tracked as a standby. The standby queues until the limit
-// has room for it. It is then admitted, sleeps for its delay, and starts. If a server is back before it starts,
-// the wait is unparked and sent as usual.
-//
 // Lock order: mu may be taken while waits.mu is held, but not the other way round.
 type failOpen struct {
-	now    func() time.Duration
 	logger *slog.Logger
 
 	mu sync.Mutex
 
-	// running is what FailOpenLimit limits. It counts, by semaphore, the jobs that run without a permit and the
-	// standbys that are admitted.
+	// running counts, by semaphore, the jobs that run without a permit.
 	// Invariant: no entry is 0.
 	running map[string]int
 
-	// queues holds, by semaphore, the standbys that are not admitted, oldest first.
-	// Invariant: no queue is empty.
-	queues map[string]*list.List
-
-	parked map[*wait]*standby // all standbys, admitted or not
-	warned bool               // a start without a permit was logged in this outage
+	warned bool // a start without a permit was logged in this outage
 }
 
-// standby is a parked wait.
-type standby struct {
-	wait   *wait
-	outage error
-	queued *list.Element // its element in failOpen.queues; nil once the standby is admitted
-	timer  *time.Timer   // while queued, fires at the wait's deadline; once admitted, after the delay; may be nil
+func newFailOpen(logger *slog.Logger) *failOpen {
+	return &failOpen{logger: logger, running: map[string]int{}}
 }
 
-func newFailOpen(now func() time.Duration, logger *slog.Logger) *failOpen {
-	return &failOpen{
-		now:     now,
-		logger:  logger,
-		running: map[string]int{},
-		queues:  map[string]*list.List{},
-		parked:  map[*wait]*standby{},
+// decide handles a wait that may fail open because of outage. It either delivers the outcome, or reports that the wait
+// must keep trying: during its delay, and then until its deadline while the limit is reached.
+//
+// The caller must hold waits.mu. The receiver of an unguarded outcome must call leave.
+func (f *failOpen) decide(w *wait, outage error, now time.Duration) (retry bool) {
+	if w.failOpenAt == 0 && w.failOpenDelay > 0 {
+		w.failOpenAt = now + min(rand.N(w.failOpenDelay), Forever-now)
 	}
+	if now < w.failOpenAt {
+		return true
+	}
+
+	admitted := f.tryEnter(w.request)
+	if !admitted && now < w.deadline {
+		return true
+	}
+	w.outcome <- outcome{err: outage, unguarded: admitted}
+	return false
 }
 
-// park takes over a wait. From then on, failOpen delivers its outcome, unless the wait is unparked first.
-func (f *failOpen) park(w *wait, outage error) {
+// tryEnter counts the work of a request, unless its FailOpenLimit is reached. It reports whether it has done so.
+func (f *failOpen) tryEnter(r *request) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := &standby{wait: w, outage: outage}
-	f.parked[w] = s
-	if f.hasRoom(w) {
-		f.admit(s)
-		return
-	}
-
-	if f.queues[w.name] == nil {
-		f.queues[w.name] = list.New()
-	}
-	s.queued = f.queues[w.name].PushBack(s)
-	if w.deadline != Forever {
-		s.timer = time.AfterFunc(w.deadline-f.now(), func() { f.timeOut(s) })
-	}
-}
-
-// tryStart lets the work of a wait begin now, unless FailOpenLimit is reached. It reports whether it has done so.
-func (f *failOpen) tryStart(w *wait, outage error) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.hasRoom(w) {
+	if r.failOpenLimit != nil && f.running[r.name] >= *r.failOpenLimit {
 		return false
 	}
-
-	f.running[w.name]++
-	f.start(&standby{wait: w, outage: outage})
+	f.running[r.name]++
 	return true
-}
-
-func (f *failOpen) hasRoom(w *wait) bool {
-	return w.failOpenLimit == nil || f.running[w.name] < *w.failOpenLimit
-}
-
-// admit counts a standby as running, and lets it start after its delay.
-func (f *failOpen) admit(s *standby) {
-	s.stopTimer()
-	f.running[s.wait.name]++
-
-	if s.wait.failOpenDelay == 0 {
-		f.start(s)
-		return
-	}
-	s.timer = time.AfterFunc(rand.N(s.wait.failOpenDelay), func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		if f.parked[s.wait] == s { // otherwise it was unparked while the timer fired
-			f.start(s)
-		}
-	})
-}
-
-// start lets the work begin. The receiver of the outcome must call leave.
-func (f *failOpen) start(s *standby) {
-	delete(f.parked, s.wait)
-	s.wait.outcome <- outcome{err: s.outage, unguarded: true}
-}
-
-// timeOut fails a standby that is still queued at the deadline of its wait.
-func (f *failOpen) timeOut(s *standby) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.parked[s.wait] == s && s.queued != nil {
-		f.remove(s)
-		f.admitQueued(s.wait.name) // the next standby may have a higher FailOpenLimit, and so have room
-		s.wait.outcome <- outcome{err: s.outage}
-	}
-}
-
-// unpark returns a wait to the caller, and reports whether it was parked.
-func (f *failOpen) unpark(w *wait) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	s, ok := f.parked[w]
-	if !ok {
-		return false
-	}
-	f.remove(s)
-	f.admitQueued(w.name)
-	return true
-}
-
-// unparkAll returns all parked waits to the caller, because the outage is over or no longer allows failing open.
-func (f *failOpen) unparkAll() []*wait {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.warned = false
-
-	var all []*wait
-	for w, s := range f.parked {
-		f.remove(s)
-		all = append(all, w)
-	}
-	return all
-}
-
-// remove forgets a standby that has not started.
-func (f *failOpen) remove(s *standby) {
-	s.stopTimer()
-	delete(f.parked, s.wait)
-	if s.queued != nil {
-		f.dequeue(s)
-	} else {
-		f.decrement(s.wait.name)
-	}
-}
-
-// admitQueued admits standbys in order, as far as their limits allow.
-func (f *failOpen) admitQueued(name string) {
-	for f.queues[name] != nil {
-		first := f.queues[name].Front().Value.(*standby)
-		if !f.hasRoom(first.wait) {
-			return
-		}
-		f.dequeue(first)
-		f.admit(first)
-	}
-}
-
-func (f *failOpen) dequeue(s *standby) {
-	queue := f.queues[s.wait.name]
-	queue.Remove(s.queued)
-	s.queued = nil
-	if queue.Len() == 0 {
-		delete(f.queues, s.wait.name)
-	}
-}
-
-func (f *failOpen) decrement(name string) {
-	f.running[name]--
-	if f.running[name] == 0 {
-		delete(f.running, name)
-	}
 }
 
 // enter counts work that has lost its permit and keeps running, even if that exceeds a limit.
@@ -202,8 +69,10 @@ func (f *failOpen) enter(name string) {
 func (f *failOpen) leave(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.decrement(name)
-	f.admitQueued(name)
+	f.running[name]--
+	if f.running[name] == 0 {
+		delete(f.running, name)
+	}
 }
 
 // warn logs the first start without a permit in each outage.
@@ -218,8 +87,9 @@ func (f *failOpen) warn(name string, outage error) {
 	}
 }
 
-func (s *standby) stopTimer() {
-	if s.timer != nil {
-		s.timer.Stop()
-	}
+// outageEnded lets the next outage log its warning.
+func (f *failOpen) outageEnded() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.warned = false
 }

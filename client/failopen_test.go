@@ -48,14 +48,14 @@ func TestWaitThroughOutageRetriesOnlyOutages(t *testing.T) {
 	try(ErrNoSemaphore, scripted(t, down, down, "-NOSEM no such semaphore\r\n").Addr())
 }
 
-func TestFailOpenLimitAdmitsInOrder(t *testing.T) {
+func TestRequestsOverFailOpenLimitKeepRetrying(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openInBubble(t, Config{Addrs: []string{"/missing"}})
 		begin := time.Now()
 		starts := make([]time.Duration, 5)
 		for i := range starts {
 			go c.Do(t.Context(), "s", func(context.Context, *Permit) error {
-				starts[i] = time.Since(begin) - DefaultRetryTimeout
+				starts[i] = (time.Since(begin) - DefaultRetryTimeout).Truncate(3 * outageGrace)
 				time.Sleep(time.Minute)
 				return nil
 			}, FailOpen(), FailOpenLimit(2))
@@ -64,13 +64,13 @@ func TestFailOpenLimitAdmitsInOrder(t *testing.T) {
 
 		_, err := c.Acquire(t.Context(), "s", FailOpen(), FailOpenLimit(2), Wait(30*time.Second))
 		wantErr(t, err, ErrUnavailable)
-		wantEqual(t, "wait", time.Since(begin), 30*time.Second)
+		wantEqual(t, "wait", time.Since(begin).Truncate(2*outageGrace), 30*time.Second)
 		acquire(t, c, FailOpen()).Release() // it has no limit
 
 		time.Sleep(5 * time.Minute)
 		synctest.Wait()
 		wantEqual(t, "starts", fmt.Sprint(starts), "[0s 0s 1m0s 1m0s 2m0s]")
-		wantEqual(t, "entries left", len(c.failOpen.running)+len(c.failOpen.queues)+len(c.failOpen.parked), 0)
+		wantEqual(t, "entries left", len(c.failOpen.running), 0)
 	})
 }
 
@@ -83,42 +83,10 @@ func TestFailOpenDelaySpreadsStarts(t *testing.T) {
 			acquire(t, c, FailOpen(), FailOpenDelay(10*time.Second), Wait(0)).Release()
 			delays = append(delays, time.Since(begin))
 		}
-		if slices.Max(delays)-slices.Min(delays) < 5*time.Second || slices.Max(delays) > 10*time.Second+outageGrace {
+		if slices.Max(delays)-slices.Min(delays) < 5*time.Second || slices.Max(delays) > 10*time.Second+2*outageGrace {
 			t.Errorf("delays = %v, want them spread over 10s", delays)
 		}
 	})
-}
-
-func TestCanceledDelayFreesItsPlace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := openInBubble(t, Config{Addrs: []string{"/missing"}, RetryTimeout: -1})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := c.Acquire(ctx, "s", FailOpen(), FailOpenLimit(1), FailOpenDelay(Forever))
-		wantErr(t, err, context.DeadlineExceeded)
-		acquire(t, c, FailOpen(), FailOpenLimit(1), Wait(0)).Release()
-	})
-}
-
-func TestRequestsQueueAsUsualAfterOutage(t *testing.T) {
-	f := setup(t)
-	network := f.proxy()
-	network.Shut()
-	c := open(t, Config{Addrs: []string{network.Addr}, RetryTimeout: -1})
-	defer acquire(t, c, FailOpen()).Release()
-	limited := start(t.Context(), t, c, FailOpen(), FailOpenLimit(1))
-	delayed := start(t.Context(), t, c, FailOpen(), FailOpenDelay(Forever))
-	testutil.Until(t, "both are parked", func() bool {
-		c.failOpen.mu.Lock()
-		defer c.failOpen.mu.Unlock()
-		return len(c.failOpen.parked) == 2
-	})
-	f.direct.Resize(t.Context(), "s", 2, Settings{})
-
-	network.Restore()
-
-	wantEqual(t, "limited request holds a permit", limited(nil).Held(), true)
-	wantEqual(t, "delayed request holds a permit", delayed(nil).Held(), true)
 }
 
 func TestFailOpenWorkOutlastsLease(t *testing.T) {

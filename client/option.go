@@ -107,7 +107,7 @@ func OnWait(f func(ctx context.Context, holder string)) Option {
 func FailOpen() Option { return func(r *request) { r.failOpen = true } }
 
 // FailOpenLimit lets at most n jobs run without a permit, counted per Client and semaphore. Further requests
-// wait in order until a job ends or a server is back. If a request reaches the limit of its Wait first, it
+// keep retrying until a job ends or a server is back. If a request reaches the limit of its Wait first, it
 // returns ErrUnavailable. FailOpenLimit requires FailOpen. By default, there is no limit.
 func FailOpenLimit(n int) Option { return func(r *request) { r.failOpenLimit = &n } }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,9 +22,8 @@ var errWithdrawn = errors.New("the request was withdrawn")
 // wait is a SEM.ACQUIRE request that the client resends until it has an outcome. Each sending is an attempt. An
 // attempt is open until the server has sent its result, or the client has given up on that result.
 //
-// Invariant: after waits.add, a wait is in exactly one of waits.unsent, waits.delayed, waits.sent and
-// failOpen.parked. When it leaves them for good, it gets exactly one outcome. So a send on its channel never
-// blocks.
+// Invariant: after waits.add, a wait is in exactly one of waits.unsent, waits.delayed and waits.sent. When it leaves
+// them for good, it gets exactly one outcome. So a send on its channel never blocks.
 type wait struct {
 	*request
 	deadline time.Duration // when the request stops waiting, or Forever
@@ -36,7 +34,7 @@ type wait struct {
 	tag        string        // identifies the open attempt; empty unless the wait is in waits.sent
 	sentAt     time.Duration // when the latest attempt was sent
 	retries    retries       // failures since the server last queued the request
-	failOpenAt time.Duration // the end of FailOpenDelay once the retries are exhausted, and otherwise 0
+	failOpenAt time.Duration // the end of FailOpenDelay once that has begun, and otherwise 0
 	unresolved int           // attempts whose result we never saw; the server may have queued or granted them
 	superseded int           // SUPERSEDED replies that settle has attributed to unresolved attempts
 
@@ -133,8 +131,8 @@ func (ws *waits) add(w *wait) {
 	switch {
 	case errors.Is(ws.outage, ErrClosed):
 		ws.giveUpUnsent()
-	case ws.outage != nil && ws.graceTimer == nil:
-		ws.graceTimer = time.AfterFunc(outageGrace, ws.endGrace)
+	case ws.outage != nil:
+		ws.startGrace()
 	}
 }
 
@@ -148,8 +146,8 @@ func (ws *waits) withdraw(w *wait) {
 		return
 	}
 
-	// If the wait is in none of these places, it already has its outcome.
-	removed := ws.unsent.remove(w) || ws.removeDelayed(w) || ws.failOpen.unpark(w)
+	// If the wait is in neither place, it already has its outcome.
+	removed := ws.unsent.remove(w) || ws.removeDelayed(w)
 	if removed {
 		w.outcome <- outcome{err: errWithdrawn}
 	}
@@ -304,24 +302,8 @@ func (ws *waits) recordFailure(w *wait, cause error) (retry bool) {
 	if w.outlasts(err, now) {
 		return true
 	}
-
-	// Do not park the wait in failOpen: only a new connection takes it out again, and this server may recover on
-	// the current one. Instead, keep retrying during FailOpenDelay, and while FailOpenLimit is reached.
 	if w.failOpen && mayFailOpen(err) {
-		if w.failOpenAt == 0 && w.failOpenDelay > 0 {
-			w.failOpenAt = now + rand.N(w.failOpenDelay)
-		}
-		if now < w.failOpenAt {
-			return true
-		}
-
-		started := ws.failOpen.tryStart(w, err)
-		if started {
-			return false
-		}
-		if now < w.deadline {
-			return true
-		}
+		return ws.failOpen.decide(w, err, now)
 	}
 	w.outcome <- outcome{err: err}
 	return false
@@ -358,17 +340,13 @@ func (ws *waits) endBackoff(name string, b *backoff) {
 	ws.flush()
 }
 
-// connected sends all waits on a new connection. That includes the parked ones, which no longer need to fail
-// open.
+// connected sends all waits on a new connection.
 func (ws *waits) connected(conn *connection) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.conn = conn
 	ws.outage = nil
-	for _, w := range ws.failOpen.unparkAll() {
-		w.resetRetries()
-		ws.resend(w)
-	}
+	ws.failOpen.outageEnded()
 	ws.flush()
 }
 
@@ -382,7 +360,7 @@ func (ws *waits) disconnected(reason error) {
 	for _, b := range ws.delayed {
 		all = slices.AppendSeq(all, maps.Keys(b.waits))
 	}
-	slices.SortFunc(all, func(a, b *wait) int { return cmp.Compare(a.order, b.order) })
+	slices.SortFunc(all, byArrival)
 
 	ws.conn = nil
 	ws.unanswered = 0
@@ -410,21 +388,20 @@ func (ws *waits) declareOutage(err error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.outage = err
-
-	// A server may now reject the client, or the client was closed. Failing open is then no longer allowed, so
-	// take back the parked waits and let them fail with the others.
-	if !mayFailOpen(err) {
-		for _, w := range ws.failOpen.unparkAll() {
-			ws.resend(w)
-		}
-	}
 	ws.giveUpUnsent()
 }
 
 // close ends all current and future waits. There must be no connection.
 func (ws *waits) close() { ws.declareOutage(ErrClosed) }
 
-// endGrace ends the waits that arrived during an outage, unless a server has come back.
+// startGrace schedules endGrace, unless that is already scheduled.
+func (ws *waits) startGrace() {
+	if ws.graceTimer == nil {
+		ws.graceTimer = time.AfterFunc(outageGrace, ws.endGrace)
+	}
+}
+
+// endGrace gives up on the unsent waits, unless a server has come back.
 func (ws *waits) endGrace() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -434,26 +411,34 @@ func (ws *waits) endGrace() {
 	}
 }
 
-// giveUpUnsent fails all unsent waits with ws.outage, oldest first. It hands those that may fail open to
-// failOpen instead.
-//
-// It keeps those that outlast the outage. They need no timer, because the failover declares the outage again after each
-// failed attempt to connect.
+// giveUpUnsent fails the unsent waits with ws.outage, or lets them fail open, oldest first. Those that outlast the
+// outage, or cannot fail open yet, get another outageGrace.
 func (ws *waits) giveUpUnsent() {
-	var kept waitHeap
-	for len(ws.unsent) > 0 {
-		w := heap.Pop(&ws.unsent).(*wait)
+	all := ws.unsent
+	ws.unsent = nil
+	slices.SortFunc(all, byArrival)
+
+	now := ws.limit.now()
+	allowsFailOpen := mayFailOpen(ws.outage)
+	for _, w := range all {
+		var retry bool
 		switch {
-		case w.outlasts(ws.outage, ws.limit.now()):
-			heap.Push(&kept, w)
-		case w.failOpen && mayFailOpen(ws.outage):
-			ws.failOpen.park(w, ws.outage)
+		case w.outlasts(ws.outage, now):
+			retry = true
+		case w.failOpen && allowsFailOpen:
+			retry = ws.failOpen.decide(w, ws.outage, now)
 		default:
 			w.outcome <- outcome{err: ws.outage}
 		}
+
+		if retry {
+			ws.resend(w)
+			ws.startGrace()
+		}
 	}
-	ws.unsent = kept
 }
+
+func byArrival(a, b *wait) int { return cmp.Compare(a.order, b.order) }
 
 // waitHeap is a priority queue of waits by order of arrival. It implements heap.Interface.
 type waitHeap []*wait

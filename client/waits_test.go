@@ -169,30 +169,24 @@ func TestSupersededWaiterDoesNotCancelItsSuccessor(t *testing.T) {
 // A search through the other waits would make the cancellation of a flood quadratic.
 func TestWithdrawingManyWaitsTakesLinearTime(t *testing.T) {
 	const n = 100_000
-	r, err := newRequest("s", []Option{FailOpen(), FailOpenLimit(1)})
+	r, err := newRequest("s", nil)
 	wantErr(t, err, nil)
-	for _, place := range []string{"unsent", "parked"} {
-		ws := newWaits(retryLimit{now: uptime}, newFailOpen(uptime, nil))
-		ws.failOpen.enter("s")
-		all := make([]*wait, n)
-		begin := time.Now()
-		for i := range all {
-			all[i] = newWait(r, 0)
-			ws.add(all[i])
-		}
-		if place == "parked" {
-			ws.declareOutage(ErrUnavailable)
-		}
-		adding := time.Since(begin)
+	ws := newWaits(retryLimit{now: uptime}, newFailOpen(nil))
+	all := make([]*wait, n)
+	begin := time.Now()
+	for i := range all {
+		all[i] = newWait(r, 0)
+		ws.add(all[i])
+	}
+	adding := time.Since(begin)
 
-		for _, w := range slices.Backward(all) {
-			ws.withdraw(w)
-			wantErr(t, (<-w.outcome).err, errWithdrawn)
-		}
+	for _, w := range slices.Backward(all) {
+		ws.withdraw(w)
+		wantErr(t, (<-w.outcome).err, errWithdrawn)
+	}
 
-		if withdrawing := time.Since(begin) - adding; withdrawing > 10*adding+2*time.Second {
-			t.Errorf("%s: adding took %v, but withdrawing took %v", place, adding, withdrawing)
-		}
+	if withdrawing := time.Since(begin) - adding; withdrawing > 10*adding+2*time.Second {
+		t.Errorf("adding took %v, but withdrawing took %v", adding, withdrawing)
 	}
 }
 
@@ -200,7 +194,7 @@ func TestWithdrawingManyWaitsTakesLinearTime(t *testing.T) {
 func connectToPeer(t *testing.T) (*waits, *peer) {
 	begin := time.Now()
 	now := func() time.Duration { return time.Since(begin) }
-	ws := newWaits(retryLimit{now: now, timeout: DefaultRetryTimeout, attempts: 1}, newFailOpen(now, nil))
+	ws := newWaits(retryLimit{now: now, timeout: DefaultRetryTimeout, attempts: 1}, newFailOpen(nil))
 	conn, server := pipe(t)
 	ws.connected(conn)
 	return ws, server

@@ -127,27 +127,6 @@ async def test_loss_in_an_outage_says_that_the_work_may_go_on(client, proxy, sem
     assert loss.failed_open
 
 
-async def test_requests_wait_for_the_fail_open_limit_in_order():
-    async with Client("127.0.0.1:1", retry_timeout=0) as client:
-
-        def acquire(limit):
-            return asyncio.create_task(client.aacquire("api", fail_open=True, fail_open_limit=limit))
-
-        running = [await acquire(2), await acquire(2)]
-        first = acquire(1)
-        second = acquire(2)
-        with pytest.raises(UnavailableError):  # by now, the other two wait
-            await client.aacquire("api", fail_open=True, fail_open_limit=1, wait=0.5)
-
-        await running[0].arelease()
-        done, _ = await asyncio.wait([first, second], timeout=0.2)
-        assert not done
-
-        first.cancel()
-        await (await second).arelease()
-        await running[1].arelease()
-
-
 def resolve_to(monkeypatch, *ports):
     """Make every name resolve to these ports of 127.0.0.1, which stand for several IP addresses."""
     rows = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]

@@ -3,7 +3,16 @@ import { hostname } from "node:os";
 import type { WaitReason } from "./admin.js";
 import { onAbort } from "./async.js";
 import type { Context } from "./context.js";
-import { isUnreachable, NoPermitError, QueueFullError, rejection, ServerError, warn } from "./errors.js";
+import {
+  isUnreachable,
+  NoPermitError,
+  QueueFullError,
+  rejection,
+  ServerError,
+  UnavailableError,
+  warn,
+} from "./errors.js";
+import { Fallback } from "./failopen.js";
 import { grantedLease, Lease } from "./lease.js";
 import { type AcquireOptions, keywordArguments } from "./options.js";
 import { Permit } from "./permit.js";
@@ -19,10 +28,10 @@ export class Acquisition {
   readonly #options: AcquireOptions;
   readonly #holder = `${HOLDER_PREFIX}-${randomUUID().slice(-12)}`;
   readonly #deadline: number;
+  /** Undefined without `failOpen`. */
+  readonly #fallback: Fallback | undefined;
   /** Whether the server may have a grant or a queue position for the holder that no `Permit` takes care of. */
   #needsCleanup = false;
-  /** The end of `failOpenDelayMs`, if it began without an outage. */
-  #failOpenAt: number | undefined;
   /** Set once the caller cancels or the client closes. */
   #stopped: { reason: unknown } | undefined;
   /** Rejects the step that `#unlessStopped` is waiting for. */
@@ -33,11 +42,12 @@ export class Acquisition {
     this.#name = name;
     this.#options = options;
     this.#deadline = performance.now() + (options.waitMs ?? Infinity);
+    if (options.failOpen) this.#fallback = new Fallback(context.failOpen, name, options, this.#deadline);
   }
 
   /** Returns a permit or a placeholder. Any cleanup on the server continues in the background. */
   async run(): Promise<Permit> {
-    const { lifetime } = this.#context;
+    const { failover, lifetime } = this.#context;
     const { signal, inside } = this.#options;
     const stop = (reason: unknown) => {
       this.#stopped ??= { reason };
@@ -49,16 +59,22 @@ export class Acquisition {
 
     try {
       let permit: Permit | undefined;
+      let retrying = false;
       while (!permit) {
         try {
+          // A retry stays in `Waits` during an outage, and causes no extra attempt to connect.
+          if (failover.outage && !retrying) await this.#unlessStopped(failover.probe());
           permit = await this.#request();
         } catch (error) {
-          const mayFailOpen = this.#options.failOpen && isUnreachable(error);
-          if (!mayFailOpen || this.#stopped) throw error;
-          permit = await this.#failOpen(error);
+          if (!this.#fallback || !isUnreachable(error) || this.#stopped) throw error;
+          permit = this.#failOpen(this.#fallback, error);
         }
+        retrying = true;
       }
       return permit;
+    } catch (error) {
+      this.#fallback?.leaveFailOpen?.(); // the stop may have come just after the request was admitted
+      throw error;
     } finally {
       unsubscribeFromClose();
       unsubscribeFromSignal?.();
@@ -79,10 +95,8 @@ export class Acquisition {
 
   /** Waits in the server's queue. Returns undefined if the grant has expired on its way. */
   async #request(): Promise<Permit | undefined> {
-    const { failover, waits } = this.#context;
-    if (failover.outage) await this.#unlessStopped(failover.probe());
-
-    const wait = waits.add(this.#name, this.#command(), this.#deadline);
+    const { waits } = this.#context;
+    const wait = waits.add(this.#name, this.#command(), this.#deadline, this.#fallback);
     let outcome: Outcome;
     try {
       outcome = await this.#unlessStopped(wait.outcome.promise);
@@ -182,38 +196,17 @@ export class Acquisition {
     warn(`an operator has set the capacity of "${this.#name}" to ${actual}, so the capacity ${asked} is ignored`);
   }
 
-  /** Waits until the work may run without a permit. Returns undefined if it should ask a server again. */
-  async #failOpen(cause: Error): Promise<Permit | undefined> {
-    const { failOpen, failover } = this.#context;
-    const { failOpenLimit = Infinity, failOpenDelayMs = 0 } = this.#options;
+  /** Returns a placeholder, or undefined if the request must keep trying. */
+  #failOpen(fallback: Fallback, cause: Error): Permit | undefined {
+    const retry = fallback.handle(cause);
+    if (retry) return undefined;
 
-    // Without an outage, the server passes its health checks, and only another attempt can show that it has recovered.
-    // So spend the rest of the wait, and then the delay, on attempts.
-    let delayMs = Math.random() * failOpenDelayMs;
-    if (!failover.outage) {
-      const now = performance.now();
-      if (now < this.#deadline) return undefined;
-      this.#failOpenAt ??= now + delayMs;
-      if (now < this.#failOpenAt) return undefined;
-      delayMs = 0;
-    }
+    const { leaveFailOpen } = fallback;
+    if (!leaveFailOpen)
+      throw new UnavailableError(`"${this.#name}" has reached its failOpenLimit, and ${cause.message}`);
 
-    const ticket = failOpen.join({
-      name: this.#name,
-      limit: failOpenLimit,
-      delayMs,
-      deadline: this.#deadline,
-      cause,
-    });
-
-    try {
-      const decision = await this.#unlessStopped(ticket.decision.promise);
-      if (decision === "retry") return undefined;
-    } catch (error) {
-      failOpen.leave(ticket);
-      throw error;
-    }
-    return new Permit(this.#name, this.#holder, { leaveGate: () => failOpen.leave(ticket) });
+    this.#context.failOpen.warnOnce(cause);
+    return new Permit(this.#name, this.#holder, { leaveFailOpen });
   }
 
   /** Leaves the queue, and then releases a grant that may have come first. No work has run, so it costs nothing. */

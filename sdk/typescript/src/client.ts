@@ -114,7 +114,7 @@ export class Client {
     lifetime.checkOpen();
 
     // The work has failed open in the other process, and goes on without a permit.
-    if (token === 0) return new Permit(name, holder, { leaveGate: failOpen.adopt(name) });
+    if (token === 0) return new Permit(name, holder, { leaveFailOpen: failOpen.enter(name) });
 
     const lease = await lifetime.track(Lease.resume(this.#context, detached));
     const loss = lease.currentLoss(); // the lease may have run out on its way here

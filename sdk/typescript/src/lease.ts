@@ -71,7 +71,7 @@ export class Lease {
   #loss: Loss | undefined;
   #released = false;
   /** Set once the work goes on without the permit, and counts toward `failOpenLimit`. */
-  #leaveGate: (() => void) | undefined;
+  #leaveFailOpen: (() => void) | undefined;
 
   constructor(context: Context, grant: Grant, failOpen: boolean) {
     this.#context = context;
@@ -131,7 +131,7 @@ export class Lease {
   detach(): void {
     this.#released = true;
     this.#stop();
-    this.#leaveGate?.();
+    this.#leaveFailOpen?.();
   }
 
   /** Releases the grant. Call it once. It never rejects: if no server answers, the lease expires. */
@@ -220,7 +220,7 @@ export class Lease {
     const keepsRunning = this.#failOpen && unreachable;
     if (keepsRunning) {
       warn(`running without a permit of "${this.#grant.name}": ${reason}`);
-      this.#leaveGate = this.#context.failOpen.adopt(this.#grant.name);
+      this.#leaveFailOpen = this.#context.failOpen.enter(this.#grant.name);
     }
     this.#lose(reason, { cause, cancelsWork: !keepsRunning });
   }

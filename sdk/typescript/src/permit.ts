@@ -10,7 +10,7 @@ const MAX_COST = 1e12;
 export type SlotRange = readonly [first: number, last: number];
 
 /** What stands behind a permit: a grant, or work that counts toward `failOpenLimit`. */
-export type Source = { lease: Lease; slots: readonly SlotRange[] } | { leaveGate(): void };
+export type Source = { lease: Lease; slots: readonly SlotRange[] } | { leaveFailOpen(): void };
 
 /** Only warns. The work may still be running, so releasing the permit could break the limit. */
 const unreleased = new FinalizationRegistry<string>((name) => {
@@ -31,7 +31,7 @@ export class Permit {
   readonly slots: readonly SlotRange[];
 
   readonly #lease: Lease | undefined;
-  readonly #leaveGate: (() => void) | undefined;
+  readonly #leaveFailOpen: (() => void) | undefined;
   /** Created on first use, because it costs more than the rest of the permit. */
   #signal: AbortSignal | undefined;
   #releasing: Promise<void> | undefined;
@@ -60,7 +60,7 @@ export class Permit {
       this.#lease = source.lease;
       this.slots = source.slots;
     } else {
-      this.#leaveGate = source.leaveGate;
+      this.#leaveFailOpen = source.leaveFailOpen;
       this.slots = [];
     }
     this.granted = this.#lease !== undefined;
@@ -131,7 +131,7 @@ export class Permit {
     const handle = formatHandle(this);
 
     unreleased.unregister(this);
-    this.#leaveGate?.();
+    this.#leaveFailOpen?.();
     this.#lease?.detach();
     this.#releasing = Promise.resolve();
     return handle;
@@ -142,7 +142,7 @@ export class Permit {
     if (this.#releasing) return this.#releasing;
 
     unreleased.unregister(this);
-    this.#leaveGate?.();
+    this.#leaveFailOpen?.();
 
     if (this.#innerWork === 0) this.#realCost ??= 0;
     const outer = this.#outer;

@@ -2,6 +2,7 @@ import { clamp, deferred, startTimer } from "./async.js";
 import { RETRY_DELAY_MS, RetryDeadline } from "./commands.js";
 import type { Connection } from "./connection.js";
 import { UnavailableError, unanswered } from "./errors.js";
+import type { Fallback } from "./failopen.js";
 import type { Failover } from "./failover.js";
 import { type Command, ErrorReply, type Fields, type Reply, toFields } from "./resp.js";
 
@@ -48,6 +49,8 @@ export class Wait {
     /** When the caller stops waiting for a permit. */
     readonly deadline: number,
     readonly retryDeadline: RetryDeadline,
+    /** Undefined without `failOpen`. */
+    readonly fallback: Fallback | undefined,
   ) {}
 }
 
@@ -67,6 +70,8 @@ export class Waits {
    */
   readonly #retryReasons = new Map<string, string>();
   #retryTimer: NodeJS.Timeout | undefined;
+  /** Set while waits keep trying during an outage. */
+  #outageTimer: NodeJS.Timeout | undefined;
 
   // These count what is outstanding on the current connection, including attempts that we have abandoned.
   #unansweredAcquires = 0;
@@ -78,17 +83,16 @@ export class Waits {
     this.#failover = failover;
     failover.on("write", (connection) => this.#write(connection));
     failover.on("disconnect", (error) => this.#disconnected(error));
-    failover.on("outage", (error) => {
-      for (const wait of this.#waits) this.#fail(wait, error);
-    });
+    failover.on("outage", () => this.#applyOutage());
   }
 
   /** Starts a wait. Its outcome rejects if no server answers. */
-  add(name: string, command: Command, deadline: number): Wait {
+  add(name: string, command: Command, deadline: number, fallback: Fallback | undefined): Wait {
     const retryDeadline = new RetryDeadline(deadline + this.#failover.retryTimeoutMs);
-    const wait = new Wait(name, command, deadline, retryDeadline);
+    const wait = new Wait(name, command, deadline, retryDeadline, fallback);
     this.#waits.add(wait);
     this.#enqueue(wait);
+    this.#applyOutage();
     return wait;
   }
 
@@ -139,7 +143,7 @@ export class Waits {
       this.#unansweredAcquires--;
       if (this.#queue.size > 0) this.#failover.requestWrite();
 
-      if (typeof reply === "string" && reply.startsWith("WAITING ")) this.#onWaiting();
+      if (typeof reply === "string" && reply.startsWith("WAITING ")) this.#onWaiting(wait);
       else this.#onResult(connection, tag, reply);
     });
   }
@@ -163,7 +167,8 @@ export class Waits {
     });
   }
 
-  #onWaiting(): void {
+  #onWaiting(wait: Wait): void {
+    wait.fallback?.resetDelay();
     this.#unfetchedResults++;
     this.#failover.requestWrite();
   }
@@ -211,6 +216,20 @@ export class Waits {
     this.#requeue();
   }
 
+  /** During an outage, ends the waits. For those that keep trying, it repeats that once per `RETRY_DELAY_MS`. */
+  #applyOutage(): void {
+    const { outage } = this.#failover;
+    if (!outage || this.#outageTimer) return;
+
+    for (const wait of this.#waits) this.#fail(wait, outage);
+    if (this.#waits.size === 0) return;
+
+    this.#outageTimer = startTimer(RETRY_DELAY_MS, () => {
+      this.#outageTimer = undefined;
+      this.#applyOutage();
+    });
+  }
+
   #attemptFailed(wait: Wait, cause: Error): void {
     this.#abandonAttempt(wait);
     wait.retryDeadline.recordFailure();
@@ -228,7 +247,11 @@ export class Waits {
     attempt.wait.attempt = undefined;
   }
 
+  /** Ends a wait with an error, unless it keeps trying until it can fail open. */
   #fail(wait: Wait, error: Error): void {
+    const retry = wait.fallback?.handle(error);
+    if (retry) return;
+
     this.remove(wait);
     wait.outcome.reject(error);
   }

@@ -120,7 +120,7 @@ test("with failOpen, a permit that runs out in a blocked event loop aborts its s
   await permit.release();
 });
 
-test("an abort frees a place in the queue for failing open", async (t) => {
+test("an aborted request takes no place under failOpenLimit", async (t) => {
   t.mock.method(process, "emitWarning", () => {});
   using proxy = await startProxy(address);
   proxy.broken = true;

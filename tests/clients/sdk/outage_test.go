@@ -107,26 +107,30 @@ func TestFailOpenLimit(t *testing.T) {
 		c, network := f.clientInOutage()
 		first := c.start("s", "failopen=1", limit).wantFailOpen()
 		second := c.start("s", "failopen=1", limit).wantFailOpen()
-		var queued []*task
-		for range 3 {
-			queued = append(queued, c.start("s", "failopen=1", limit))
-			wantLimitReached(c, "s", limit)
-		}
 		c.start("other", "failopen=1", limit).wantFailOpen().finish() // each semaphore has its own count
+		startOverLimit := func() *task {
+			t := c.start("s", "failopen=1", limit)
+			wantLimitReached(c, "s", limit)
+			if happened(t.entered) {
+				f.Fatal("a request over the limit has started")
+			}
+			return t
+		}
 
-		// A task that ends, in whatever way, lets the oldest request in.
+		// A task that ends, in whatever way, makes room for a request that is still retrying.
+		third := startOverLimit()
 		first.finish()
-		queued[0].wantFailOpen()
+		third.wantFailOpen()
+		fourth := startOverLimit()
 		second.send("cancel").want("Canceled")
-		queued[1].wantFailOpen()
-		wantLimitReached(c, "s", limit)
+		fourth.wantFailOpen()
 
 		// The last request gets a real permit, although the limit is still reached.
+		last := startOverLimit()
 		network.Restore()
-		queued[2].wantPermit()
-		for _, t := range queued {
-			t.finish()
-		}
+		last.wantPermit().finish()
+		third.finish()
+		fourth.finish()
 	})
 }
 
@@ -184,6 +188,10 @@ func TestFailOpenDelayEndsWithOutage(t *testing.T) {
 		c, network := f.clientInOutage()
 		delayed := c.start("s", "capacity=1", "failopen=1", "failopendelay=1728000000") // 20 days
 		f.awaitNewConnection(network)
+
+		// A request does not count toward the limit during its delay.
+		c.start("s", "failopen=1", "failopenlimit=1", "wait=0").wantFailOpen().finish()
+
 		network.Restore()
 		delayed.wantPermit().finish()
 	})

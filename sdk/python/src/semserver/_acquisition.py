@@ -1,17 +1,16 @@
 """One acquire, from its first attempt to its grant or its cleanup."""
 
-import asyncio
 from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ._arguments import Plan
 from ._engine import Engine
 from ._errors import NoPermitError, SemserverError, ServerError, UnavailableError, may_fail_open
-from ._failover import jitter
+from ._fail_open import Fallback
 from ._lease import Lease, granted_lease, minus_margin, now
 from ._resp import to_fields
 from ._threads import warn
-from ._waits import RETRY_DELAY, Refusal, Request
+from ._waits import Refusal, Request
 
 
 class Grant(NamedTuple):
@@ -42,40 +41,30 @@ class Acquisition:
             deadline=now() + plan.wait,
             sequence=next(engine.sequence),
         )
-        self._fail_open_at: float | None = None  # the end of `fail_open_delay`, if it began without an outage
+        if plan.fail_open:
+            self._request.fallback = Fallback(engine.fail_open, plan, holder_id, self._request.deadline)
 
     async def run(self) -> Grant | Placeholder:
         """Return a grant with a fresh lease, or a placeholder if the request fails open.
 
         Call `withdraw` unless the result is a grant, also after a cancellation.
         """
+        fallback = self._request.fallback
+        retrying = False
         while True:
             try:
+                if not retrying:  # a retry stays in `Waits` during an outage, and causes no extra attempt to connect
+                    await self._engine.failover.ready()
                 return await self._wait_for_grant()
             except UnavailableError as error:
-                if not self._plan.fail_open or not may_fail_open(error):
+                if fallback is None or not may_fail_open(error):
                     raise
-                reason = str(error)
 
-            # Without an outage, the server passes its health checks, and only another attempt can show that it has
-            # recovered. So spend the delay on attempts.
-            delay = jitter.uniform(0, self._plan.fail_open_delay)
-            if self._engine.failover.outage is None:
-                if self._fail_open_at is None:
-                    self._fail_open_at = now() + delay
-                if now() < self._fail_open_at:
-                    await asyncio.sleep(RETRY_DELAY)
-                    continue
-                delay = 0
-
-            fail_open = self._engine.fail_open
-            try:
-                admitted = await fail_open.admit(self._plan, self._holder_id, self._request.deadline, delay)
-            except TimeoutError:
-                raise UnavailableError(f"fail_open_limit of {self._plan.name!r} is reached, and {reason}") from None
-            if admitted:
-                return Placeholder(reason)
-            self._request.failing_since = None  # a server is back, so the retry timeout starts again
+                retrying = fallback.handle(error)
+                if fallback.admitted:
+                    return Placeholder(str(error))
+                if not retrying:
+                    raise UnavailableError(f"fail_open_limit of {self._plan.name!r} is reached, and {error}") from None
 
     def withdraw(self) -> None:
         """Start to leave the queue, and to release a grant that was on its way. Idempotent."""
@@ -86,7 +75,6 @@ class Acquisition:
     async def _wait_for_grant(self) -> Grant:
         request = self._request
         while True:
-            await self._engine.failover.ready()
             try:
                 answer = await self._engine.waits.submit(request)
             except ServerError as error:

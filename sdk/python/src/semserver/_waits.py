@@ -12,12 +12,13 @@ from typing import Any, NamedTuple
 from ._arguments import MAX_SECONDS
 from ._connection import Connection
 from ._errors import SemserverError, UnavailableError
+from ._fail_open import Fallback
 from ._failover import Failover
 from ._lease import now
 from ._resp import Command, ErrorReply, to_fields
 
 WINDOW = 128  # unanswered acquires, so that a flood of them cannot delay a renewal
-RETRY_DELAY = 0.1  # after an error such as CLUSTERDOWN on a connection that stays open
+RETRY_DELAY = 0.1  # after an error such as CLUSTERDOWN on a connection that stays open, and during an outage
 POLL = ("SEM.POLL", 1000)
 
 
@@ -36,6 +37,7 @@ class Request:
     command: Command  # without WAIT and ASYNC
     deadline: float
     sequence: int  # requests are sent, and sent again, in this order
+    fallback: Fallback | None = None  # None without `fail_open`
 
     # Gets the fields of a grant, or a Refusal. A request whose answer is done or canceled is not sent.
     answer: asyncio.Future[Any] = field(init=False)
@@ -58,6 +60,8 @@ class Waits:
         self._sent: dict[str, Request] = {}  # by the tag of the latest attempt
         self._delayed: dict[str, list[Request]] = {}  # by semaphore, until RETRY_DELAY has passed
 
+        self._outage_timer: asyncio.TimerHandle | None = None  # set while requests keep trying during an outage
+
         self._connection: Connection | None = None
         self._unanswered_acquires = 0
         self._unanswered_polls = 0
@@ -69,6 +73,7 @@ class Waits:
         """Queue a request, and return its answer. Canceling that does not undo what was already sent."""
         request.answer = asyncio.get_running_loop().create_future()
         self._enqueue(request)
+        self._apply_outage()
         return request.answer
 
     def _enqueue(self, request: Request) -> None:
@@ -110,7 +115,10 @@ class Waits:
         self._unanswered_acquires -= 1
         if isinstance(reply, str):  # the only status is "WAITING ms"
             self._unfetched += 1
-            self._sent[tag].failing_since = None
+            request = self._sent[tag]
+            request.failing_since = None
+            if request.fallback is not None:
+                request.fallback.reset_delay()
         else:
             self._on_result(connection, tag, reply)
         self._write_if_needed(connection)
@@ -190,9 +198,25 @@ class Waits:
                 connection.before_write = partial(self._fill_write, connection)
                 connection.write_soon()
 
-        while self._unsent and self._failover.outage is not None:
-            _, request = heapq.heappop(self._unsent)
-            _fail(request, self._failover.outage)
+        self._apply_outage()
+
+    def _apply_outage(self) -> None:
+        """During an outage, end the requests. For those that keep trying, repeat that once per RETRY_DELAY."""
+        outage = self._failover.outage
+        if outage is None or self._outage_timer is not None:
+            return
+
+        self._unsent.sort()  # a sorted list is a heap too
+        for _, request in self._unsent:
+            _fail(request, outage)
+        self._unsent = [entry for entry in self._unsent if not entry[1].answer.done()]
+
+        if self._unsent:
+            self._outage_timer = asyncio.get_running_loop().call_later(RETRY_DELAY, self._on_outage_timer)
+
+    def _on_outage_timer(self) -> None:
+        self._outage_timer = None
+        self._apply_outage()
 
     def _on_disconnect(self) -> None:
         self._unanswered_acquires = 0
@@ -209,11 +233,12 @@ class Waits:
         for _, request in self._unsent:
             self._note_failure(request, self._failover.failure)
 
-        # A request that has ended here can be submitted again, and must not be in the heap twice.
-        self._unsent = [(sequence, request) for sequence, request in self._unsent if not request.answer.done()]
-        heapq.heapify(self._unsent)
-
 
 def _fail(request: Request, error: SemserverError) -> None:
-    if not request.answer.done():
+    """End a request with an error, unless it keeps trying until it can fail open."""
+    if request.answer.done():
+        return
+
+    retry = request.fallback is not None and request.fallback.handle(error)
+    if not retry:
         request.answer.set_exception(copy.copy(error))  # each caller needs its own traceback

@@ -12,7 +12,7 @@ import java.util.concurrent.CompletableFuture;
  * nothing is granted twice. The caller's thread creates it and waits for the result. Everything else happens on the
  * event loop.
  *
- * <p>Invariant: from its start until it has a result, it is either in {@link Waits} or in {@link FailOpen}.
+ * <p>Invariant: from its start until it has a result, it is in {@link Waits}.
  */
 final class Acquisition {
     private final Session session;
@@ -38,7 +38,7 @@ final class Acquisition {
     /** Whether an attempt has failed since the server last queued this request. */
     private boolean failing;
 
-    /** The end of the fail-open delay if it began without an outage, or null. */
+    /** The end of the fail-open delay, or null until that begins. */
     private Long failOpenAt;
 
     /** A grant that is being renewed before the work starts, or null. */
@@ -63,10 +63,6 @@ final class Acquisition {
 
     Request request() {
         return request;
-    }
-
-    long deadline() {
-        return deadline;
     }
 
     long sequence() {
@@ -102,6 +98,7 @@ final class Acquisition {
     /** Notes that the server has queued the request. */
     void onWaiting() {
         failing = false;
+        failOpenAt = null; // the next outage gets its own delay
     }
 
     /** Handles the outcome of the latest command, which is not a temporary error. */
@@ -129,43 +126,39 @@ final class Acquisition {
         boolean overdue = Millis.now() >= deadline + session.retryTimeout();
         boolean exhausted = overdue && failing;
         failing = true;
-        if (!exhausted) {
-            return;
-        }
-        if (!mayFailOpen(reason)) {
-            fail(reason.toException());
-            return;
-        }
-
-        // There is no outage whose end would show that the server has recovered. So spend the delay on attempts.
-        if (failOpenAt == null) {
-            failOpenAt = Millis.now() + request.failOpen().randomDelay();
-        }
-        if (Millis.now() >= failOpenAt) {
-            session.waits().remove(this);
-            session.failOpen().add(this, reason, 0);
+        if (exhausted) {
+            onUnavailable(reason);
         }
     }
 
-    /** Fails, or fails open, because of an outage. The acquisition has been removed from {@link Waits}. */
+    /**
+     * Fails, or fails open. A request that may fail open keeps trying during its delay, and then until its deadline
+     * while the limit is reached.
+     */
     void onUnavailable(Failure reason) {
-        if (mayFailOpen(reason)) {
-            session.failOpen().add(this, reason, request.failOpen().randomDelay());
-        } else {
+        if (!request.failOpen().enabled() || !reason.mayFailOpen()) {
+            fail(reason.toException());
+            return;
+        }
+
+        long now = Millis.now();
+        if (failOpenAt == null) {
+            failOpenAt = now + request.failOpen().randomDelay();
+        }
+        if (now < failOpenAt) {
+            return;
+        }
+
+        if (session.failOpen().hasRoom(request)) {
+            startWithoutPermit(reason);
+        } else if (now >= deadline) {
             fail(reason.toException());
         }
-    }
-
-    /** Lets the work run without a permit. */
-    void startWithoutPermit() {
-        result.complete(Lease.placeholder(session, request, holder));
-        cleanUp();
     }
 
     /** Ends with the exception. The returned future completes once nothing is left on the server. */
     CompletableFuture<?> fail(RuntimeException exception) {
         session.waits().remove(this);
-        session.failOpen().remove(this);
         CompletableFuture<?> cleanup = cleanUp();
         result.completeExceptionally(exception);
         return cleanup;
@@ -185,8 +178,11 @@ final class Acquisition {
         return unused.release();
     }
 
-    private boolean mayFailOpen(Failure reason) {
-        return request.failOpen().enabled() && reason.mayFailOpen();
+    private void startWithoutPermit(Failure reason) {
+        session.waits().remove(this);
+        session.failOpen().warnOnce(reason);
+        result.complete(Lease.placeholder(session, request, holder));
+        cleanUp();
     }
 
     private void onGrant(Grant grant) {

@@ -82,7 +82,7 @@ public final class DistributedSemaphore {
 
     /**
      * Limits how many of this client's requests for this semaphore run without a permit at once. Further requests
-     * wait, in order, until one of those ends or a server is back. It needs {@link #failOpen}.
+     * keep retrying until one of those ends or a server is back. It needs {@link #failOpen}.
      */
     public DistributedSemaphore failOpenLimit(int limit) {
         if (limit < 1) {

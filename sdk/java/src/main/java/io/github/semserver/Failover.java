@@ -57,7 +57,7 @@ final class Failover {
     private final Timer pingTimer;
     private final Timer silenceTimer;
 
-    /** Ends the requests that arrive during an outage. Invariant: it is set only while {@code outage} is. */
+    /** Ends the requests that wait during an outage. Invariant: it is set only while {@code outage} is. */
     private final Timer outageTimer;
 
     private boolean started;
@@ -106,11 +106,18 @@ final class Failover {
             dial();
         }
 
-        if (outage != null && !outageTimer.isSet()) {
-            outageTimer.setAfter(OUTAGE_WAIT_MS);
+        if (outage != null) {
+            reportOutageSoon();
             if (dialTimer.isSet()) {
                 dialTimer.setAt(lastDialAt + MIN_BACKOFF_MS); // cuts the backoff short
             }
+        }
+    }
+
+    /** Schedules another call of {@link Listener#unavailable}, unless the current outage ends first. */
+    void reportOutageSoon() {
+        if (!outageTimer.isSet()) {
+            outageTimer.setAfter(OUTAGE_WAIT_MS);
         }
     }
 
@@ -262,10 +269,9 @@ final class Failover {
             return;
         }
 
-        // Another kind is news too: requests that wait to fail open must end if a server now rejects the client.
-        Failure previous = outage;
+        boolean begins = outage == null;
         outage = describeOutage();
-        if (previous == null || previous.kind() != outage.kind()) {
+        if (begins) {
             listener.unavailable(outage);
         }
     }

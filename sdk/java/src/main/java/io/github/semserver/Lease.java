@@ -95,11 +95,12 @@ final class Lease {
         return lease;
     }
 
-    /** Returns the lease of work that {@link FailOpen} has admitted. It is never lost. */
+    /** Returns the lease of work without a permit, and counts it in {@link FailOpen}. It is never lost. */
     static Lease placeholder(Session session, Request request, String holder) {
         var lease = new Lease(session, request, holder, Grant.NONE);
         lease.deadline = Millis.now() + Millis.FOREVER;
         lease.failingOpen = true;
+        session.failOpen().enter(request.name());
         return lease;
     }
 
@@ -109,7 +110,6 @@ final class Lease {
 
         // The work has failed open in the other process, and goes on without a permit.
         if (handle.token() == 0) {
-            session.failOpen().adopt(handle.name());
             return CompletableFuture.completedFuture(placeholder(session, request, handle.holder()));
         }
 
@@ -266,7 +266,7 @@ final class Lease {
 
         stopRenewing();
         if (failingOpen) {
-            session.failOpen().finished(name());
+            session.failOpen().leave(name());
         }
         if (grant == Grant.NONE || detached) {
             return CompletableFuture.completedFuture(null);
@@ -355,7 +355,7 @@ final class Lease {
         boolean workIsRunning = releaseResult == null;
         if (workIsRunning && request.failOpen().enabled() && ranOutInOutage(failure)) {
             failingOpen = true;
-            session.failOpen().adopt(name());
+            session.failOpen().enter(name());
             Background.warn(this + " ran out while no server was available; its work goes on without it", null);
         }
 

@@ -6,7 +6,6 @@ import java.net.UnknownHostException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.SecureRandom;
-import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
@@ -37,7 +36,7 @@ final class Session implements Failover.Listener {
     // Only the event loop uses the following fields.
     private final EventLoop loop = new EventLoop();
     private final Commands commands = new Commands(loop);
-    private final FailOpen failOpen = new FailOpen(loop);
+    private final FailOpen failOpen = new FailOpen();
     private final Failover failover;
     private final Waits waits;
 
@@ -324,7 +323,6 @@ final class Session implements Failover.Listener {
     @Override
     public void connected() {
         failOpen.outageEnded();
-        failOpen.removeAll().forEach(waits::add);
     }
 
     @Override
@@ -347,13 +345,7 @@ final class Session implements Failover.Listener {
     @Override
     public void unavailable(Failure outage) {
         commands.failRequests(outage);
-
-        var acquisitions = new ArrayList<>(waits.removeAll());
-        if (!outage.mayFailOpen()) {
-            // A server is back, but it is full or rejects the client.
-            acquisitions.addAll(failOpen.removeAll());
-        }
-        acquisitions.forEach(acquisition -> acquisition.onUnavailable(outage));
+        waits.unavailable(outage);
     }
 
     private void endTurn() {
@@ -371,9 +363,7 @@ final class Session implements Failover.Listener {
         }
         closing = true;
 
-        var acquisitions = new ArrayList<>(waits.removeAll());
-        acquisitions.addAll(failOpen.removeAll());
-        acquisitions.forEach(acquisition -> acquisition.fail(closedException()));
+        waits.removeAll().forEach(acquisition -> acquisition.fail(closedException()));
 
         // They are not released, because their work may still be running.
         for (Lease lease : List.copyOf(leases)) {

@@ -112,6 +112,16 @@ final class Waits {
         }
     }
 
+    /** Ends the acquisitions because of an outage. It repeats that for those that cannot fail open yet. */
+    void unavailable(Failure outage) {
+        for (Acquisition acquisition : List.copyOf(unsent)) {
+            acquisition.onUnavailable(outage);
+        }
+        if (!unsent.isEmpty()) {
+            failover.reportOutageSoon();
+        }
+    }
+
     private void requeueAll() {
         List.copyOf(sent.keySet()).forEach(this::add);
         List.copyOf(delayed).forEach(this::add);
