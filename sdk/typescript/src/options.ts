@@ -62,7 +62,7 @@ export type Check = (name: string, value: unknown) => void;
 export type Checks<T> = Record<keyof T, Check>;
 
 /** Returns a check for a number with a minimum. */
-export function atLeast(min: number): Check {
+function atLeast(min: number): Check {
   return (name, value) => {
     if (typeof value !== "number" || Number.isNaN(value)) throw new TypeError(`${name} must be a number`);
     if (value < min) throw new RangeError(`${name} must be at least ${min}, not ${value}`);

@@ -23,7 +23,6 @@ final class Waits {
     private static final List<String> POLL = List.of("SEM.POLL", "1000");
     private static final long RETRY_DELAY_MS = 100;
 
-    private final EventLoop loop;
     private final Failover failover;
     private final Consumer<Object> pollHandler = this::onPollReply;
 
@@ -55,7 +54,6 @@ final class Waits {
     private long lastTag;
 
     Waits(EventLoop loop, Failover failover) {
-        this.loop = loop;
         this.failover = failover;
         retryTimer = loop.newTimer(this::retryDelayed);
     }
