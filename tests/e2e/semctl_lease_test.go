@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -116,6 +117,34 @@ func TestSemctlJobSurvivesServerRestart(t *testing.T) {
 	p.finish()
 	p.wantExit(0)
 	s.wantIdle()
+}
+
+func TestSemctlJobSurvivesLateCopyOfItsTakeover(t *testing.T) {
+	t.Parallel()
+	for _, s := range []*jobServer{startEmptyJobServer(t), startJobServerOnRedis(t)} {
+		hanging := startRelay(t, s.Addr)
+		hanging.Hold("SEM.ACQUIRE")
+		balancer := startRelay(t, hanging.Addr)
+		p := job(t, balancer.Addr, "--capacity 1 --holder nightly --fresh --lease 1h", "echo $SEM_TOKEN >token; "+untilDone).start()
+		testutil.Until(t, "the first copy hangs", func() bool { return hanging.Held() > 0 })
+
+		balancer.SetTargets(s.Addr)
+		balancer.Break()
+		token := p.readInt("token")
+
+		hanging.Restore()
+		testutil.Until(t, "the first copy arrives", func() bool {
+			metrics := must(httpGet("http://" + s.HTTP + "/metrics"))
+			return strings.Contains(string(metrics), `semserver_commands_total{command="sem.acquire"} 2`)
+		})
+		s.do("SEM.RENEW", "jobs", "nightly") // a write, which the server applies after that copy
+		if held := s.do("SEM.CHECK", "jobs", "nightly", token); held != int64(1) {
+			t.Errorf("SEM.CHECK of the job's token: got %v, want 1", held)
+		}
+		p.finish()
+		p.wantExit(0)
+		s.wantIdle()
+	}
 }
 
 // A job that obeys the stop signal has not finished its work, whatever its exit status.
