@@ -131,6 +131,9 @@ func (opts *runOptions) validate(cmd *cobra.Command) error {
 		return errors.New("--unavailable-delay requires --on-unavailable run")
 	case cmd.Flags().Changed("ready-timeout") && opts.runner.UntilReady == nil:
 		return errors.New("--ready-timeout requires --until-ready")
+	case opts.runner.AtLeast > 0 && opts.request.cost != 0:
+		return errors.New("--cost does not work with --at-least, whose permit expires without charging the real cost; " +
+			`put a second "semctl run" with --cost inside this one`)
 	case lease != 0 && opts.runner.Grace > run.MaxGrace(lease):
 		return fmt.Errorf("--grace must be at most %v with a lease of %v", run.MaxGrace(lease), lease)
 	}
