@@ -153,15 +153,16 @@ func TestSemctlServiceThatIsNotReadyInTimeEndsBeforeRelease(t *testing.T) {
 	p.awaitOutput("got TERM")
 }
 
-func TestSemctlSignalReachesOnlyMainProcessOfService(t *testing.T) {
+func TestSemctlServiceDoesNotStartIfAnotherProcessAnswers(t *testing.T) {
 	t.Parallel()
-	const script = `sleep 1000 & echo $! >worker; trap 'echo reloaded' HUP; `
-	p := service(t, startJobServer(t).Addr, "", script+untilDone+`kill $!; wait $!; echo "worker: $?"`).start()
-	p.readPID("pid")
-	p.Process.Signal(syscall.SIGHUP)
-	p.awaitOutput("reloaded")
-	p.finish()
-	p.wantExit(0).awaitOutput("worker: 143") // and not the 129 of SIGHUP
+	s := startJobServer(t)
+	p := service(t, s.Addr, "", "touch started")
+	p.becomeReady()
+	p.start().wantExit(126).awaitOutput("another process already answers at http://")
+	if p.hasFile("started") {
+		t.Error("the command has started")
+	}
+	s.wantIdle()
 }
 
 // The kernel sends process 1 only the signals that it handles, and makes it the parent of all orphans.

@@ -5,6 +5,7 @@ package run
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -123,6 +124,12 @@ func (r *Runner) Run(args []string) (status int, err error) {
 	}
 
 	releaseAt := time.Now().Add(r.cfg.AtLeast)
+
+	if status, err := r.checkNotReady(); status != 0 {
+		r.endAll(held, r.abandon)
+		return status, err
+	}
+
 	costFile := r.createCostFile()
 	release := &ending{work: func(ctx context.Context) {
 		r.settle(held, costFile)
@@ -139,4 +146,26 @@ func (r *Runner) Run(args []string) (status int, err error) {
 
 	r.finish(release)
 	return status, nil
+}
+
+// checkNotReady returns an exit status if a service must not start, and otherwise 0. If its probe succeeds before it has
+// started, that answer would release the permits at once. Call it after the wait, during which a predecessor may still run.
+func (r *Runner) checkNotReady() (status int, err error) {
+	probe := r.cfg.UntilReady
+	if probe == nil {
+		return 0, nil
+	}
+
+	var answers bool
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	sig := interruptible(r.signals, cancel, func() { answers = probe.try(ctx) == nil })
+	if sig != 0 {
+		return signalStatus(sig), nil
+	}
+	if answers {
+		return StatusCannotRun, fmt.Errorf(
+			"another process already answers at %s; stop it, or give --until-ready the command's own address", probe.target.Redacted())
+	}
+	return 0, nil
 }
