@@ -22,9 +22,9 @@ import (
 const runHelp = `Wait for a permit, run a command, and release the permit when the command exits.
 
 semctl renews the lease while the command runs. If it cannot, it stops the
-command's process group before the lease expires. The command finds its permit
-in SEM_NAME, SEM_HOLDER, SEM_TOKEN, SEM_SLOT and SEM_SLOTS. With --cost, it can
-write its real cost to the file that SEM_COST_FILE names.
+command and its descendants before the lease expires. The command finds its
+permit in SEM_NAME, SEM_HOLDER, SEM_TOKEN, SEM_SLOT and SEM_SLOTS. With --cost,
+it can write its real cost to the file that SEM_COST_FILE names.
 
 With --until-ready, the command is a service that needs the permit only while it
 starts. semctl releases the permit when the URL first answers with a 2xx status,

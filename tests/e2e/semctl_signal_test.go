@@ -7,15 +7,31 @@ import (
 	"testing"
 )
 
-func TestSemctlSignalsReachEveryProcessOfTheJob(t *testing.T) {
+func TestSemctlTerminalSignalsReachTheProcessGroup(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
-	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2} {
+	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGQUIT} {
 		script := fmt.Sprintf(`trap 'exit 9' %d; sh -c 'trap "echo child signaled; exit" %[1]d; %s'`, sig, untilDone)
 		p := job(t, s.Addr, "", script).start()
 		p.readPID("pid")
 		p.Process.Signal(sig)
 		p.wantExit(9).awaitOutput("child signaled")
+		s.wantIdle()
+	}
+}
+
+// Like a Celery worker, the command lets its child finish a task. That may take longer than the grace period.
+func TestSemctlOtherSignalsReachOnlyTheCommand(t *testing.T) {
+	t.Parallel()
+	s := startJobServer(t)
+	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM} {
+		script := fmt.Sprintf(`trap 'echo signaled' %d; sh -c '%s sleep 0.2; echo task finished' & wait; wait`, sig, untilDone)
+		p := job(t, s.Addr, "--grace 1ms", script).start()
+		p.readPID("pid")
+		p.Process.Signal(sig)
+		p.awaitOutput("signaled")
+		p.finish()
+		p.wantExit(0).awaitOutput("task finished")
 		s.wantIdle()
 	}
 }

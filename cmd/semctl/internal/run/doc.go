@@ -1,5 +1,5 @@
 // Package run implements "semctl run": it acquires a permit of each semaphore, runs a job, and releases the permits.
-// A job is a command and every process in its process group.
+// A job is a command and its descendants.
 //
 // The package guarantees that the job ends before its lease does. If renewals keep failing:
 //
@@ -15,6 +15,11 @@
 //
 // The supervisor (supervisor.go) sends both signals, at the times that deadline.go computes. It never blocks on
 // the network or on stderr.
+//
+// A signal for semctl stops the job in the way of systemd's KillMode=mixed. The command gets the signal (job.go). When
+// it has exited, all other processes get the stop signal, and SIGKILL after the grace period. Only then are the permits
+// released. A scope (scope.go) finds those processes in /proc, because few users may create a cgroup. If the command ends
+// by itself, the scope shrinks to its process group, so that a job can start a daemon.
 //
 // The supervisor cannot act if semctl is stopped or killed, so a second process backs it up. This watchdog
 // (watchdog.go) kills the job when semctl dies. It also kills a job that is still running halfway through the

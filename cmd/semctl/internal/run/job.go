@@ -3,14 +3,19 @@
 package run
 
 import (
-	"errors"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 )
 
-// job is a running command and its process group. It is not safe for concurrent use.
+// job is a running command and its descendants. It is not safe for concurrent use.
 type job struct {
+	scope
+
+	// interrupted means that the command was asked to end, or was killed. Otherwise it ends by itself, and may leave daemons.
+	interrupted bool
+
 	pid      int       // the command's process ID, which is also the ID of the group
 	exitedAt time.Time // when semctl noticed that the command has exited, or zero
 	status   int       // the exit status, as a shell would report it
@@ -25,7 +30,7 @@ type job struct {
 
 // startJob starts a command in a new process group. The caller must stay locked to its thread until
 // the job ends, because Linux sends the parent-death signal when that thread exits.
-func startJob(path string, args, env []string) (*job, error) {
+func startJob(path string, args, env []string, processes scope) (*job, error) {
 	// Start the job in the foreground only if both stdin and stdout are the terminal. In a pipeline such as
 	// "semctl run ... | less", another process may need the terminal. The job then gets it only when it tries
 	// to use it; see relayStop.
@@ -34,6 +39,7 @@ func startJob(path string, args, env []string) (*job, error) {
 	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: foreground, Ctty: syscall.Stdin}
 	bindToParent(attr)
 
+	env = append(env, processes.Marker)
 	files := []uintptr{os.Stdin.Fd(), os.Stdout.Fd(), os.Stderr.Fd()}
 	pid, err := syscall.ForkExec(path, args, &syscall.ProcAttr{Env: env, Files: files, Sys: attr})
 	if err != nil {
@@ -42,17 +48,30 @@ func startJob(path string, args, env []string) (*job, error) {
 		}
 		return nil, err
 	}
-	return &job{pid: pid}, nil
+
+	processes.Group = pid
+	return &job{scope: processes, pid: pid}, nil
 }
 
-// signal sends sig to every process of the job. An empty group is not an error.
-func (j *job) signal(sig syscall.Signal) error {
-	err := syscall.Kill(-j.pid, sig)
-	onlyZombies := j.exited() && errors.Is(err, syscall.EPERM) // macOS returns EPERM for a group of zombies
-	if errors.Is(err, syscall.ESRCH) || onlyZombies {
-		return nil
+// forward passes on a signal that semctl has received.
+//
+// SIGINT and SIGQUIT go to the process group, as from a terminal. The others go to the command alone, as from systemd or a
+// container runtime. The command manages its workers, which would lose their tasks if they got the signal too.
+func (j *job) forward(sig syscall.Signal) error {
+	if j.exited() {
+		return j.signal(sig) // the command cannot pass it on
 	}
-	return err
+
+	if slices.Contains(terminationSignals(), os.Signal(sig)) {
+		j.interrupted = true
+		j.search()                                            // record the descendants before the signal makes orphans of them
+		defer func() { _ = j.signalGroup(syscall.SIGCONT) }() // a stopped process cannot handle the signal
+	}
+
+	if sig == syscall.SIGINT || sig == syscall.SIGQUIT {
+		return j.signalGroup(sig)
+	}
+	return send(j.pid, sig) // the command is not reaped yet, so the PID is still its own
 }
 
 // exited reports whether the command itself has exited.
@@ -62,10 +81,10 @@ func (j *job) exited() bool { return !j.exitedAt.IsZero() }
 func (j *job) suspended() bool { return !j.suspendedAt.IsZero() }
 
 // done reports whether every process of the job has exited.
-func (j *job) done() bool { return j.exited() && syscall.Kill(-j.pid, 0) != nil }
+func (j *job) done() bool { return j.exited() && j.empty() }
 
 // reap collects the status of all children, including the orphans that semctl has adopted (see bindToParent). It
-// records only that of the command, and does not block.
+// records only that of the command, and does not block. Once the command has exited, it narrows the scope.
 func (j *job) reap() {
 	began := time.Now() // before Wait4, because semctl can be delayed after it
 	for {
@@ -74,7 +93,7 @@ func (j *job) reap() {
 		if err != nil || pid == 0 {
 			break
 		}
-		if pid != j.pid {
+		if pid != j.pid || j.exited() { // an orphan can reuse the command's PID
 			continue
 		}
 
@@ -85,6 +104,7 @@ func (j *job) reap() {
 		case status.Signaled():
 			j.exitedAt = time.Now()
 			j.status = signalStatus(status.Signal())
+			j.interrupted = true
 		case status.Stopped():
 			j.stoppedBy = status.StopSignal()
 		}
@@ -92,5 +112,15 @@ func (j *job) reap() {
 
 	if !j.exited() {
 		j.aliveAt = began
+		return
+	}
+
+	// Ctrl-C goes from the terminal straight to the job. If the command handles it, only the status tells.
+	endedByItself := !j.interrupted && j.status != signalStatus(syscall.SIGINT)
+	if endedByItself {
+		j.scope = scope{Group: j.Group} // whatever has left the group is a daemon, and may stay
+	}
+	if syscall.Kill(-j.pid, 0) != nil {
+		j.Group = 0
 	}
 }

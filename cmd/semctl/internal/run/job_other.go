@@ -11,3 +11,10 @@ import (
 func bindToParent(*syscall.SysProcAttr) {}
 
 func executable() (string, error) { return os.Executable() }
+
+// processTable is empty on these systems, so a job is only its process group.
+func processTable() map[int]process { return nil }
+
+func readProcess(int) (p process, exists bool) { return process{}, false }
+
+func hasVariable(int, string) bool { return false }

@@ -19,7 +19,7 @@ const (
 	// so a long one could fire after the permit has ended.
 	pollInterval = 100 * time.Millisecond
 	// zombieTimeout is how long to wait after SIGKILL for the job's remaining processes to disappear. A killed
-	// process stays in the group until its parent reaps it, which may never happen.
+	// process stays until its parent reaps it, which may never happen.
 	zombieTimeout = 2 * time.Second
 	// warnAfter is how long renewals or a release must fail before semctl reports it. A leader
 	// election takes less.
@@ -37,15 +37,16 @@ type supervisor struct {
 	grace    time.Duration // the shortest grace period of the guards; keeps its value when they are dropped
 	graceEnd time.Time     // the end of the grace period after the job was last signaled because of a permit
 	killed   bool          // enforce has sent SIGKILL
-	armedFor time.Time     // the deadline that checkLeases last sent to the watchdog
+	armedFor time.Time     // the deadline that the watchdog has
+	unsent   bool          // a signal could not be sent, and the user was told
 
 	probeResult <-chan error // delivers whether a service got ready in time; nil for any other job
 	onReady     func()       // begins to release the permits, and does not block
 	notReady    bool         // the service is being stopped because it was not ready in time
 
-	// The supervisor shuts the job down, whatever its permits say, if the command has exited or is not ready in time.
-	shutdownAt  time.Time      // when that began, or zero
-	shutdownSig syscall.Signal // the last signal that shutDown has sent
+	// shutdownAt is when the supervisor began to stop all processes, whatever the permits say, or zero. It does so when
+	// the command has exited or is not ready in time.
+	shutdownAt time.Time
 }
 
 // supervise runs the job until all of its processes have exited, and returns the exit status. An error
@@ -55,11 +56,13 @@ func (r *Runner) supervise(held claims, path string, args, env []string, onReady
 	defer runtime.UnlockOSThread()
 
 	s := &supervisor{Runner: r, onReady: onReady}
+	processes := newScope()
 	s.watchdog, err = startWatchdog()
 	if err != nil {
 		return StatusCannotRun, fmt.Errorf("start watchdog: %w", err)
 	}
 	defer s.watchdog.stop()
+	processes.Watchdog = s.watchdog.pid
 
 	for _, c := range held {
 		g := &guard{claim: c, deadline: newDeadline(c.permit.Lease(), r.cfg.Grace), failedOpen: held.failedOpen()}
@@ -71,16 +74,16 @@ func (r *Runner) supervise(held claims, path string, args, env []string, onReady
 	// semctl could be stopped (SIGSTOP) after it has started the job, but before it has told the watchdog the
 	// job's PID. So first arm the watchdog with semctl's own PID. If it kills semctl, Linux kills the command
 	// too; see bindToParent.
-	s.watchdog.arm(os.Getpid(), s.watchdogDeadline())
+	s.watchdog.arm(order{Job: processes, Semctl: os.Getpid()}, s.watchdogDeadline())
 	if err := held.check(); err != nil {
 		return 0, err
 	}
 
-	s.job, err = startJob(path, args, env)
+	s.job, err = startJob(path, args, env, processes)
 	if err != nil {
 		return StatusCannotRun, fmt.Errorf("start %s: %w", path, err)
 	}
-	s.watchdog.arm(-s.job.pid, s.watchdogDeadline()) // as for kill(2), a negative PID names the group
+	s.armWatchdog()
 	defer passTerminal(s.job.pid, syscall.Getpgrp())
 
 	losses := make(chan struct{}, len(held)) // has room for all, so that a send never blocks
@@ -108,18 +111,23 @@ func (r *Runner) supervise(held claims, path string, args, env []string, onReady
 // loop.
 func (s *supervisor) loop(losses <-chan struct{}) {
 	for {
+		before := s.job.scope
 		s.job.reap()
 		if s.job.done() {
 			return
 		}
-		if s.job.exited() && s.shutdownAt.IsZero() {
-			s.shutdownAt = s.job.exitedAt // the processes that remain would work without a permit
+		if s.job.Group != before.Group || s.job.Marker != before.Marker {
+			s.armWatchdog() // reap has narrowed the scope
 		}
-		if !s.shutdownAt.IsZero() {
-			worthWaiting := s.shutDown()
-			if !worthWaiting {
-				return
-			}
+
+		if s.job.exited() {
+			s.shutDown() // the processes that remain would work without a permit
+		}
+		if s.killed || s.graceOverFor(0) {
+			s.reportUnsent(s.job.kill())
+		}
+		if !s.worthWaiting() {
+			return
 		}
 
 		untilNextPhase := s.checkLeases()
@@ -152,7 +160,7 @@ func (s *supervisor) stopping() bool {
 func (s *supervisor) handleProbe(err error) {
 	if err != nil {
 		s.notReady = true
-		s.shutdownAt = time.Now()
+		s.shutDown()
 		s.report.printf(event{Event: "unready", Error: err.Error()},
 			"not ready after %s; stopping the command: %v", termtext.FormatDuration(s.cfg.ReadyTimeout), err)
 		return
@@ -161,7 +169,7 @@ func (s *supervisor) handleProbe(err error) {
 	// No lease may end the service from now on, or decide its exit status. The watchdog still kills it if semctl dies.
 	s.guards = nil
 	s.graceEnd = time.Time{}
-	s.watchdog.arm(-s.job.pid, time.Time{})
+	s.armWatchdog()
 
 	s.report.emit(event{Event: "ready"})
 	s.onReady()
@@ -169,26 +177,11 @@ func (s *supervisor) handleProbe(err error) {
 
 func (s *supervisor) handleSignal(sig os.Signal) {
 	switch {
-	case slices.Contains(terminationSignals(), sig):
-		s.forward(sig.(syscall.Signal))
-		s.send(syscall.SIGCONT) // a stopped process cannot handle the signal
 	case slices.Contains(forwardedSignals(), sig):
-		s.forward(sig.(syscall.Signal))
+		s.reportUnsent(s.job.forward(sig.(syscall.Signal)))
 	case sig == syscall.SIGCONT && s.job.suspended():
 		s.job.resume()
 	}
-}
-
-// forward passes on a signal that semctl has received.
-//
-// A service gets it only in its main process, as it would from systemd or a container runtime. That process manages its
-// workers, which a signal such as the SIGHUP for a reload would kill.
-func (s *supervisor) forward(sig syscall.Signal) {
-	if s.cfg.UntilReady == nil || s.job.exited() {
-		s.send(sig)
-		return
-	}
-	s.reportUnsent(syscall.Kill(s.job.pid, sig)) // the command is not reaped yet, so the PID is still its own
 }
 
 // checkLeases acts on the state of the permits, and returns the time until one of them enters its next phase.
@@ -209,10 +202,8 @@ func (s *supervisor) checkLeases() time.Duration {
 
 	// The deadline comes from two clocks, so it differs slightly on every call. Tell the watchdog only if it has
 	// really moved, as after a renewal.
-	killAt := s.watchdogDeadline()
-	if killAt.Sub(s.armedFor).Abs() > s.tightest().lead/4 {
-		s.armedFor = killAt
-		s.watchdog.arm(-s.job.pid, killAt)
+	if s.watchdogDeadline().Sub(s.armedFor).Abs() > s.tightest().lead/4 {
+		s.armWatchdog()
 	}
 
 	if urgent.phase > s.phase {
@@ -230,6 +221,12 @@ func (s *supervisor) tightest() deadline {
 		tightest.lead = min(tightest.lead, g.deadline.lead)
 	}
 	return tightest
+}
+
+// armWatchdog tells the watchdog the job's scope and deadline.
+func (s *supervisor) armWatchdog() {
+	s.armedFor = s.watchdogDeadline()
+	s.watchdog.arm(order{Job: s.job.scope}, s.armedFor)
 }
 
 // watchdogDeadline returns when the watchdog must kill the job: after the supervisor would have, and
@@ -256,39 +253,50 @@ func (s *supervisor) enforce(g *guard) {
 	switch {
 	case s.cfg.OnLost == Kill && g.phase == phaseKill:
 		s.killed = true
-		s.send(syscall.SIGKILL)
+		s.reportUnsent(s.job.kill())
 		g.report.printf(event{Event: "killed"}, "killed the command, which must not outlive its permit")
 	case s.cfg.OnLost != Keep && s.phase == phaseRun:
-		s.send(s.cfg.Signal, syscall.SIGCONT) // a stopped process cannot handle the signal
+		s.askToStop()
 		g.warnEnding()
 	}
 }
 
-// shutDown stops the processes of the job, first with the stop signal and then with SIGKILL. It reports whether they are
-// still worth waiting for. The command itself always is.
-func (s *supervisor) shutDown() bool {
-	overdue := time.Since(s.shutdownAt) - s.grace // negative during the grace period
-	sig := s.cfg.Signal
-	if overdue >= 0 {
-		sig = syscall.SIGKILL
+// askToStop sends the stop signal to all processes of the job.
+func (s *supervisor) askToStop() {
+	if !s.job.exited() {
+		s.job.interrupted = true
 	}
-	if sig != s.shutdownSig {
-		s.shutdownSig = sig
-		s.send(sig, syscall.SIGCONT)
-	}
-	return overdue < zombieTimeout || !s.job.exited()
+	s.reportUnsent(s.job.signal(s.cfg.Signal))
 }
 
-// send sends signals to the job, and reports failures.
-func (s *supervisor) send(signals ...syscall.Signal) {
-	for _, sig := range signals {
-		s.reportUnsent(s.job.signal(sig))
+// shutDown asks the job to stop, and starts the grace period, after which loop kills it. It is idempotent.
+func (s *supervisor) shutDown() {
+	if s.shutdownAt.IsZero() {
+		s.shutdownAt = time.Now()
+		s.askToStop()
 	}
 }
 
-// reportUnsent reports the error, if any, of sending a signal.
+// graceOverFor reports whether the grace period of shutDown has ended at least d ago.
+func (s *supervisor) graceOverFor(d time.Duration) bool {
+	return !s.shutdownAt.IsZero() && time.Since(s.shutdownAt) >= s.grace+d
+}
+
+// worthWaiting reports whether to wait for the processes that remain. The command itself always is.
+func (s *supervisor) worthWaiting() bool {
+	if !s.job.exited() || !s.graceOverFor(zombieTimeout) {
+		return true
+	}
+
+	// A process that survives SIGKILL belongs to another user, or hangs in the kernel. The permit must cover it.
+	hasPermit := len(s.guards) > 0 && s.phase != phaseKill
+	return hasPermit && s.job.hasSurvivor()
+}
+
+// reportUnsent reports the first error of sending a signal. The same one would recur with every attempt to kill.
 func (s *supervisor) reportUnsent(err error) {
-	if err != nil {
+	if err != nil && !s.unsent {
+		s.unsent = true
 		s.report.printf(event{Event: "failed", Error: err.Error()}, "cannot signal the command: %v", err)
 	}
 }

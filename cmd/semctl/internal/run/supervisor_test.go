@@ -15,7 +15,7 @@ import (
 func TestSupervisorKillsJobAtDeadline(t *testing.T) {
 	runtime.LockOSThread() // see startJob
 	defer runtime.UnlockOSThread()
-	j, err := startJob("/bin/sh", []string{"sh", "-c", "exec sleep 1000"}, []string{"PATH=/bin:/usr/bin"})
+	j, err := startJob("/bin/sh", []string{"sh", "-c", "exec sleep 1000"}, []string{"PATH=/bin:/usr/bin"}, newScope())
 	if err != nil {
 		t.Fatal(err)
 	}

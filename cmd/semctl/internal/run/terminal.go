@@ -99,5 +99,5 @@ func (j *job) resume() {
 	j.stoppedBy = 0
 	j.suspendedAt = time.Time{}
 	passTerminal(syscall.Getpgrp(), j.pid)
-	_ = j.signal(syscall.SIGCONT) // always permitted within a session
+	_ = j.signalGroup(syscall.SIGCONT) // always permitted within a session
 }

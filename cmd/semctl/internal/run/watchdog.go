@@ -3,9 +3,8 @@
 package run
 
 import (
-	"bufio"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -22,13 +21,21 @@ const WatchdogCommand = "__watchdog"
 // watchdog survives "pkill -9 -f semctl".
 const watchdogName = "sem-watchdog"
 
-// watchdog is semctl's end of a pipe to the watchdog process.
-//
-// Each line on the pipe is "TARGET DEADLINE" and replaces the previous one. TARGET is the first argument of
-// kill(2): a PID, or a negated process group ID. DEADLINE is a point in time and not a duration, so that it does
-// not move if the watchdog reads it late. It is in nanoseconds on the system's monotonic clock. For both, 0
-// means none.
-type watchdog struct{ pipe *os.File }
+// order tells the watchdog what to kill when semctl dies or the deadline passes. The zero value kills nothing.
+type order struct {
+	Job    scope
+	Semctl int // the PID of semctl if that must be killed too, and otherwise 0
+
+	// Deadline is a point on the system's monotonic clock, or 0 for none. Unlike a duration, it does not move if the
+	// watchdog reads it late.
+	Deadline time.Duration
+}
+
+// watchdog is semctl's handle for the watchdog process.
+type watchdog struct {
+	pid  int
+	pipe *os.File // carries orders as JSON; each replaces the previous one
+}
 
 func startWatchdog() (*watchdog, error) {
 	self, err := executable()
@@ -50,30 +57,30 @@ func startWatchdog() (*watchdog, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
-	return &watchdog{w}, cmd.Process.Release()
+	started := &watchdog{pid: cmd.Process.Pid, pipe: w}
+	return started, cmd.Process.Release()
 }
 
-// arm tells the watchdog to kill target at the deadline. With a zero deadline, the watchdog acts only if semctl
+// arm tells the watchdog to carry out o at the deadline. With a zero deadline, the watchdog acts only if semctl
 // dies. arm ignores errors, because a stuck or dead watchdog must not keep the supervisor from enforcing the
 // lease.
-func (w *watchdog) arm(target int, deadline time.Time) {
-	var at time.Duration
+func (w *watchdog) arm(o order, deadline time.Time) {
 	if !deadline.IsZero() {
-		at = monotonic() + time.Until(deadline)
+		o.Deadline = monotonic() + time.Until(deadline)
 	}
-	line := fmt.Appendln(nil, target, int64(at))
+	message, _ := json.Marshal(o) // cannot fail for numbers and strings
 
 	// Unlike File.Write, a raw write does not wait if the pipe is full.
 	raw, err := w.pipe.SyscallConn()
 	if err != nil {
 		return
 	}
-	_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), line) })
+	_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), message) })
 }
 
 // stop makes the watchdog exit without killing anything.
 func (w *watchdog) stop() {
-	w.arm(0, time.Time{})
+	w.arm(order{}, time.Time{})
 	_ = w.pipe.Close()
 }
 
@@ -84,39 +91,37 @@ func Watchdog() error {
 		return err
 	}
 
-	target := awaitTarget(os.NewFile(uintptr(syscall.Stdin), "pipe"))
-	if target == 0 {
-		return nil
+	o := awaitOrder(os.NewFile(uintptr(syscall.Stdin), "pipe"))
+	err := o.Job.kill()
+	if o.Semctl != 0 {
+		err = errors.Join(err, send(o.Semctl, syscall.SIGKILL))
 	}
-	return syscall.Kill(target, syscall.SIGKILL)
+	return err
 }
 
-// awaitTarget reads the pipe until it is closed or the deadline passes. It returns the target to
-// kill, or 0.
-func awaitTarget(pipe *os.File) (target int) {
-	lines := bufio.NewScanner(pipe)
-	for lines.Scan() {
-		var at time.Duration
-		if _, err := fmt.Sscan(lines.Text(), &target, &at); err != nil {
-			return 0
+// awaitOrder reads the pipe until it is closed or the deadline passes. It returns the order to carry out.
+func awaitOrder(pipe *os.File) (last order) {
+	orders := json.NewDecoder(pipe)
+	for {
+		var next order
+		err := orders.Decode(&next)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return last
 		}
-		if target == -1 {
-			return 0 // kill(2) would take it to mean every process
+		if err != nil {
+			// semctl has exited. Its children have another parent now, and its PID may have been reused.
+			last.Semctl = 0
+			last.Job.Reaper = 0
+			return last
 		}
+		last = next
 
 		var deadline time.Time
-		if at != 0 {
-			deadline = time.Now().Add(at - monotonic())
+		if last.Deadline != 0 {
+			deadline = time.Now().Add(last.Deadline - monotonic())
 		}
 		_ = pipe.SetReadDeadline(deadline) // cannot fail on a non-blocking pipe
 	}
-
-	targetIsSemctl := target > 0
-	pipeClosed := lines.Err() == nil // otherwise the deadline has passed
-	if targetIsSemctl && pipeClosed {
-		return 0 // semctl has already exited, and its PID may have been reused
-	}
-	return target
 }
 
 // monotonic reads a clock that all processes share. The monotonic clock of package time is per process.

@@ -4,6 +4,7 @@ package run
 
 import (
 	"os"
+	"reflect"
 	"testing"
 	"time"
 )
@@ -15,28 +16,30 @@ func watchdogPipe(t *testing.T) (*os.File, *watchdog) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { r.Close(); w.Close() })
-	return r, &watchdog{w}
+	return r, &watchdog{pipe: w}
 }
 
-func TestWatchdogTarget(t *testing.T) {
-	const semctl, group = 100, -200
+func TestWatchdogOrder(t *testing.T) {
+	starting := order{Job: scope{Marker: "a=1", Reaper: 100}, Semctl: 100}
+	running := order{Job: scope{Marker: "a=1", Reaper: 100, Group: 200}}
 	now, later := time.Now(), time.Now().Add(time.Hour)
 	for _, tc := range []struct {
 		name string
 		send func(*watchdog)
-		want int
+		want order
 	}{
-		{"semctl dies", func(w *watchdog) { w.arm(group, time.Time{}); w.pipe.Close() }, group},
-		{"semctl hangs", func(w *watchdog) { w.arm(semctl, later); w.arm(group, now) }, group},
-		{"semctl hangs while starting the job", func(w *watchdog) { w.arm(semctl, now) }, semctl},
-		{"semctl dies while starting the job", func(w *watchdog) { w.arm(semctl, later); w.pipe.Close() }, 0},
-		{"job exits", func(w *watchdog) { w.arm(group, later); w.stop() }, 0},
-		{"target is every process", func(w *watchdog) { w.arm(-1, now) }, 0},
+		{"semctl dies", func(w *watchdog) { w.arm(running, time.Time{}); w.pipe.Close() }, order{Job: scope{Marker: "a=1", Group: 200}}},
+		{"semctl hangs", func(w *watchdog) { w.arm(starting, later); w.arm(running, now) }, running},
+		{"semctl hangs while starting the job", func(w *watchdog) { w.arm(starting, now) }, starting},
+		{"semctl dies while starting the job", func(w *watchdog) { w.arm(starting, later); w.pipe.Close() }, order{Job: scope{Marker: "a=1"}}},
+		{"job exits", func(w *watchdog) { w.arm(running, later); w.stop() }, order{}},
 	} {
 		r, w := watchdogPipe(t)
 		tc.send(w)
-		if got := awaitTarget(r); got != tc.want {
-			t.Errorf("%s: got target %d, want %d", tc.name, got, tc.want)
+		got := awaitOrder(r)
+		got.Deadline = 0
+		if !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("%s: got %+v, want %+v", tc.name, got, tc.want)
 		}
 	}
 }
@@ -44,6 +47,6 @@ func TestWatchdogTarget(t *testing.T) {
 func TestStuckWatchdogDoesNotBlock(t *testing.T) {
 	_, w := watchdogPipe(t)
 	for range 10_000 { // more than the pipe holds
-		w.arm(-200, time.Now())
+		w.arm(order{}, time.Now())
 	}
 }
