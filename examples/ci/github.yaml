@@ -12,7 +12,8 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - name: Wait for a permit and deploy
+        # Without exec, a cancellation would signal only the shell, and the deployment could still start.
         run: |
-          semctl run --sem deploy --capacity 2 --wait 45m --lease 1m \
+          exec semctl run --sem deploy --capacity 2 --wait 45m --lease 1m \
             --label "$GITHUB_REPOSITORY run $GITHUB_RUN_ID" \
             -- ./deploy.sh production

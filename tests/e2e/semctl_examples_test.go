@@ -41,6 +41,26 @@ func TestSemctlExampleCommandLines(t *testing.T) {
 	}
 }
 
+// GitHub runs a step with "bash -e FILE". To cancel it, it sends SIGINT to that process alone.
+func TestSemctlExampleStepLeavesTheQueueWhenCanceled(t *testing.T) {
+	t.Parallel()
+	_, step, _ := strings.Cut(string(must(os.ReadFile(examples+"ci/github.yaml"))), "run: |")
+	s := startEmptyJobServer(t).on("deploy")
+	s.do("SEM.CREATE", "deploy", 1)
+	release := s.occupy()
+	p := command(t, s.Addr, "bash -e step").withFile("step", step)
+	noError(t, os.Symlink("/bin/true", filepath.Join(p.Dir, "deploy.sh")))
+	p.start()
+	s.await("waiters", 1)
+
+	p.Process.Signal(os.Interrupt)
+
+	awaitDeath(t, p.Process.Pid)
+	p.wantExit(130)
+	release()
+	s.wantIdle()
+}
+
 func TestSemctlExampleManifestsAreValidYAML(t *testing.T) {
 	t.Parallel()
 	for _, file := range must(filepath.Glob(examples + "*/*.yaml")) {
