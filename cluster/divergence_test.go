@@ -57,7 +57,7 @@ func (f *testCluster) tick(leader, extensions string) {
 		if err := n.Transfer(f.t.Context(), n.id); err != nil {
 			return err
 		}
-		tick := fsm.NewEntry(fsm.NewestVersion, n.Term()).Seal(0, 0)
+		tick := fsm.NewEntry(fsm.NewestVersion, n.raft.CurrentTerm()).Seal(0, 0)
 		return n.raft.ApplyLog(raft.Log{Data: tick, Extensions: []byte(extensions)}, 0).Error()
 	})
 }

@@ -37,8 +37,5 @@ func (n *Node) Report() []InfoField {
 	}
 }
 
-// Term returns Raft's current term.
-func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
-
 // UsedMemory returns the size of the state in bytes, as it counts toward Limits.MaxMemory.
 func (n *Node) UsedMemory() int64 { return n.stateMachine.view.Load().stats.Memory }

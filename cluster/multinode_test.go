@@ -169,7 +169,7 @@ func TestWaitersOfANodeThatIsWronglyDeclaredLostNoticeNothing(t *testing.T) {
 // declareLost lets the leader declare a follower lost.
 func declareLost(t *testing.T, leader, follower *Node) {
 	t.Helper()
-	entry := fsm.NewEntry(fsm.NewestVersion, leader.Term())
+	entry := fsm.NewEntry(fsm.NewestVersion, leader.raft.CurrentTerm())
 	entry.Disconnect(follower.proposer.process, time.Minute)
 	if err := leader.raft.Apply(entry.Seal(0, 0), 0).Error(); err != nil {
 		t.Fatal(err)

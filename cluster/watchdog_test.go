@@ -109,10 +109,10 @@ func TestStalledLeaderHandsOverAndExits(t *testing.T) {
 			resume := stall(c)
 
 			successor, _ := roles(t, c.followers)
-			term := successor.Term()
+			term := successor.raft.CurrentTerm()
 			acquire(t, successor, forHolder("b", 0))
 			testutil.Until(t, "exited", func() bool { return c.log.Count("another node has taken over") == 1 })
-			if got := successor.Term(); got != term {
+			if got := successor.raft.CurrentTerm(); got != term {
 				t.Errorf("term %d, want the successor to keep leading in term %d", got, term)
 			}
 
@@ -245,7 +245,7 @@ func TestFreezeCountsAsOnePoll(t *testing.T) {
 func TestStalledLeaderStaysIfTheOthersLackAQuorum(t *testing.T) {
 	t.Parallel()
 	c := openStallCluster(t, 3)
-	term := c.leader.Term()
+	term := c.leader.raft.CurrentTerm()
 	c.hang(c.followers[0])
 	acquire(t, c.leader, forHolder("first", 0))
 	c.awaitReadiness(c.followers[0], "disk write stalled")
@@ -258,7 +258,7 @@ func TestStalledLeaderStaysIfTheOthersLackAQuorum(t *testing.T) {
 	resumeLeader()
 	c.awaitReadiness(c.followers[1], "<nil>")
 	acquire(t, c.followers[1], forHolder("b", 0))
-	if got := c.followers[1].Term(); got != term {
+	if got := c.followers[1].raft.CurrentTerm(); got != term {
 		t.Errorf("term %d, want no election since term %d", got, term)
 	}
 	c.wantNoExit()

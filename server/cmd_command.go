@@ -8,14 +8,12 @@ import (
 	"github.com/semserver/semserver/server/internal/stream"
 )
 
-// commandCommand describes COMMAND. Cluster clients use it to find the key in a command, and redis-cli uses it
-// for hints and completion.
+// commandCommand describes COMMAND. redis-cli uses it for hints and completion.
 func commandCommand() *command.Spec {
 	return &command.Spec{Name: "command", Handler: handleCommandInfo, Summary: "Describes all commands.", Subcommands: []*command.Spec{
 		{Name: "count", Handler: handleCommandCount, Summary: "Returns the number of commands."},
 		{Name: "info", Usage: "[name...]", Handler: handleCommandInfo, Summary: "Returns the arity, flags and ACL categories of commands."},
 		{Name: "docs", Usage: "[name...]", Handler: handleCommandDocs, Summary: "Returns the documentation of commands."},
-		{Name: "getkeys", Usage: "command [arg...]", Handler: handleCommandGetKeys, Summary: "Extracts the key from a command."},
 	}}
 }
 
@@ -27,20 +25,6 @@ func handleCommandInfo(c *conn, names []string) (any, error) {
 
 func handleCommandDocs(c *conn, names []string) (any, error) {
 	return commandDocs(named(c.server.commands, names)), nil
-}
-
-func handleCommandGetKeys(c *conn, words []string) (any, error) {
-	cmd, rest, err := c.server.commands.Lookup(command.Words(words...))
-	switch {
-	case cmd == nil:
-		return nil, errorf("Invalid command specified")
-	case cmd.KeyAccess() == 0:
-		return nil, errorf("The command has no key arguments")
-	case err != nil:
-		return nil, errorf("Invalid number of arguments specified for command")
-	default:
-		return stream.Array{string(rest[0])}, nil
-	}
 }
 
 // named returns a command or nil for each name. Without names, it returns all commands.

@@ -112,7 +112,7 @@ func handleHello(c *conn, args []string) (any, error) {
 		"version", redisVersion,
 		"proto", hello.protocol,
 		"id", int64(c.id),
-		"mode", c.server.redisMode(),
+		"mode", "standalone",
 		"role", "master",
 		"modules", stream.Array{},
 	}, nil

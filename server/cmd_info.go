@@ -52,7 +52,7 @@ func handleInfo(c *conn, args []string) (any, error) {
 	add("Persistence", persistenceInfo)
 	add("Stats", s.statsInfo)
 	add("Replication", replicationInfo)
-	add("Cluster", s.clusterInfo)
+	add("Cluster", clusterInfo)
 	add("Semaphores", s.semaphoresInfo)
 
 	// Any section that is still missing may be one of the backend's. Their names are known only after calling
@@ -99,7 +99,7 @@ func (s *Server) serverInfo() []Field {
 		{"semserver_version", s.cfg.Version},
 		field("semserver_ready", oneIf(err == nil)),
 		{"semserver_unready_reason", unreadyReason},
-		{"redis_mode", s.redisMode()},
+		{"redis_mode", "standalone"},
 		{"os", runtime.GOOS},
 		field("arch_bits", strconv.IntSize),
 		{"go_version", runtime.Version()},
@@ -108,13 +108,6 @@ func (s *Server) serverInfo() []Field {
 		field("uptime_in_seconds", int(uptime.Seconds())),
 		field("uptime_in_days", int(uptime.Hours()/24)),
 	}
-}
-
-func (s *Server) redisMode() string {
-	if s.cfg.ClusterCommands {
-		return "cluster"
-	}
-	return "standalone"
 }
 
 func (s *Server) clientsInfo() []Field {
@@ -157,9 +150,8 @@ func persistenceInfo() []Field { return []Field{{"loading", "0"}} }
 // replicationInfo presents every node as a master, because every node accepts writes.
 func replicationInfo() []Field { return []Field{{"role", "master"}, {"connected_slaves", "0"}} }
 
-func (s *Server) clusterInfo() []Field {
-	return []Field{field("cluster_enabled", oneIf(s.cfg.ClusterCommands))}
-}
+// clusterInfo tells clients that this is no Redis Cluster, also in cluster mode.
+func clusterInfo() []Field { return []Field{{"cluster_enabled", "0"}} }
 
 func (s *Server) statsInfo() []Field {
 	return []Field{

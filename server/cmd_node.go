@@ -31,30 +31,17 @@ func nodeCommand() *command.Spec {
 	}}
 }
 
-// ListNodes returns the reply to SEM.NODE LIST. It checks no permission, and may take seconds.
+// ListNodes returns the reply to SEM.NODE LIST. It checks no permission, does not block, and fails only in Redis mode.
 func (s *Server) ListNodes() ([]wire.Node, error) {
-	if s.cfg.Members == nil {
+	if s.cfg.ClusterAdmin == nil {
 		return nil, errNoMembers
 	}
-	members, err := s.cfg.Members.List()
-	return wireNodes(members), err
-}
 
-// wireNodes never returns nil, which JSON would show as null.
-func wireNodes(members []Member) []wire.Node {
-	nodes := make([]wire.Node, len(members))
-	for i, m := range members {
-		nodes[i] = m.wireNode()
+	nodes := []wire.Node{} // not nil, which JSON would show as null
+	for _, m := range s.cfg.ClusterAdmin.List() {
+		nodes = append(nodes, m.wireNode())
 	}
-	return nodes
-}
-
-// Nodes returns this node's view of the cluster, and false in Redis mode. It checks no permission, and does not block.
-func (s *Server) Nodes() ([]wire.Node, bool) {
-	if s.cfg.Members == nil {
-		return nil, false
-	}
-	return wireNodes(s.cfg.Members.Topology().Nodes), true
+	return nodes, nil
 }
 
 func handleNodeList(c *conn, _ []string) (any, error) {
@@ -70,7 +57,7 @@ func handleNodeList(c *conn, _ []string) (any, error) {
 // first, and cancels the operation if the client disconnects.
 func withClusterAdmin(operation func(*Server, context.Context, []string) (any, error)) handler {
 	return func(c *conn, args []string) (any, error) {
-		if c.server.cfg.ClusterAdmin == nil || c.server.cfg.Members == nil {
+		if c.server.cfg.ClusterAdmin == nil {
 			return nil, errNoMembers
 		}
 		c.flush()
@@ -83,7 +70,7 @@ func withClusterAdmin(operation func(*Server, context.Context, []string) (any, e
 }
 
 func (s *Server) addNode(ctx context.Context, args []string) (any, error) {
-	if _, _, ok := splitAddress(args[0]); !ok {
+	if !isHostPort(args[0]) {
 		return nil, errorf("address '%s' is not host:port", command.Escape(args[0]))
 	}
 	return s.cfg.ClusterAdmin.Add(ctx, args[0])
@@ -121,12 +108,9 @@ func (s *Server) resolveNode(name string) (string, error) {
 	if name == "" {
 		return "", errorf("node must not be empty")
 	}
-	members, err := s.cfg.Members.List()
-	if err != nil {
-		return "", err
-	}
+
 	var ids []string
-	for _, m := range members {
+	for _, m := range s.cfg.ClusterAdmin.List() {
 		if m.ID == name {
 			return name, nil
 		}
@@ -143,13 +127,13 @@ func (s *Server) resolveNode(name string) (string, error) {
 	return "", errorf("label '%s' is ambiguous; use one of the IDs %s", command.Escape(name), strings.Join(ids, ", "))
 }
 
-// splitAddress parses host:port. Both parts are required.
-func splitAddress(address string) (host string, port int, ok bool) {
+// isHostPort reports whether an address has both a host and a port.
+func isHostPort(address string) bool {
 	const maxHostBytes = 255 // as in DNS
 	host, digits, err := net.SplitHostPort(address)
 	if err != nil || host == "" || len(host) > maxHostBytes {
-		return "", 0, false
+		return false
 	}
 	n, err := strconv.ParseUint(digits, 10, 16)
-	return host, int(n), err == nil && n > 0
+	return err == nil && n > 0
 }

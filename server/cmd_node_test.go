@@ -14,7 +14,7 @@ func TestNodeErrorsReachTheClient(t *testing.T) {
 	n.change(func(n *fakeCluster) { n.err = errors.New("disk\r\nfull") })
 	c := r.dial(t)
 	for _, command := range []string{
-		"SEM.NODE LIST", "SEM.NODE ADD a:1", "SEM.NODE REMOVE b", "SEM.NODE TRANSFER", "SEM.NODE TRANSFER b", "SEM.NODE SNAPSHOT",
+		"SEM.NODE ADD a:1", "SEM.NODE REMOVE b", "SEM.NODE TRANSFER", "SEM.NODE TRANSFER b", "SEM.NODE SNAPSHOT",
 	} {
 		if got, want := c.do(command), "-ERR disk  full\r\n"; got != want {
 			t.Errorf("%s: got %q, want %q", command, got, want)
@@ -38,7 +38,7 @@ func TestNodeIDTakesPrecedenceOverLabel(t *testing.T) {
 	n.change(func(n *fakeCluster) { n.nodes[0].Label = n.nodes[1].ID })
 	r.dial(t).send("SEM.NODE REMOVE bbbbbbbbbbbbbbbb").want(":1\r\n")
 
-	left, _ := n.List()
+	left := n.List()
 
 	if slices.ContainsFunc(left, func(m Member) bool { return m.ID == "bbbbbbbbbbbbbbbb" }) || len(left) != 2 {
 		t.Errorf("got %+v, want the others", left)

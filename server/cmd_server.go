@@ -25,8 +25,13 @@ func serverCommands() []*command.Spec {
 		{Name: "role", Flags: command.Fast | command.Admin, Handler: always(stream.Array{"master", 0, stream.Array{}}), Summary: "Returns master on every node."},
 		{Name: "get", Usage: "key", Flags: command.Readonly | command.Fast, Handler: handleGet,
 			Summary: "Returns null for the key that StackExchange.Redis reads when it connects, and fails for all others."},
-		clusterCommand(),
+		{Name: "cluster", Usage: "subcommand [arg...]", Handler: handleCluster, Summary: "Fails with an error that says to use a plain client."},
 	}
+}
+
+// handleCluster begins its error with Redis's words, because clients that probe for a cluster match on them.
+func handleCluster(*conn, []string) (any, error) {
+	return nil, errorf("This instance has cluster support disabled (semserver is not a Redis Cluster; use a plain client, with any node)")
 }
 
 // tieBreakerKey is the key that StackExchange.Redis reads when it connects, to choose among several masters.

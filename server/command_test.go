@@ -12,7 +12,7 @@ import (
 	"github.com/semserver/semserver/internal/testing/redisd"
 )
 
-// ACL rules and cluster clients rely on the arity, key positions and categories that Redis has.
+// ACL rules rely on the arity, key positions and categories that Redis has.
 func TestCommandInfoMatchesRedis(t *testing.T) {
 	ours, theirs := redis.NewClient(&redis.Options{Addr: start(t).addr}), redis.NewClient(&redis.Options{Addr: redisd.Run(t).Addr})
 	defer ours.Close()
@@ -27,8 +27,8 @@ func TestCommandInfoMatchesRedis(t *testing.T) {
 		}
 		return ""
 	}
-	// GET is not in @string. The arity of the others varies between Redis versions.
-	exceptions := []string{"get", "quit", "command|getkeys"}
+	// GET is not in @string. The arity of QUIT varies between Redis versions.
+	exceptions := []string{"get", "quit"}
 	for _, permission := range newCommandTable().Permissions() {
 		name := permission.Name
 		if got, want := describe(ours, name), describe(theirs, name); want != "" && got != want && !slices.Contains(exceptions, name) {

@@ -25,15 +25,10 @@ type Config struct {
 	// this time. Zero means no timeout.
 	WriteTimeout time.Duration
 
-	// Members provides the nodes for SEM.NODE LIST and CLUSTER. It is nil if the backend has no nodes.
-	Members Members
-	// ClusterAdmin executes the other SEM.NODE subcommands. It requires Members.
+	// ClusterAdmin executes SEM.NODE. It is nil if the backend has no nodes.
 	ClusterAdmin ClusterAdmin
 	// Backups executes SEM.BACKUP and SEM.RESTORE. It is nil if the backend has no backups.
 	Backups Backups
-	// ClusterCommands presents Members as a Redis Cluster with one shard. It is off by default, because some
-	// clients switch to cluster mode as soon as CLUSTER SLOTS succeeds.
-	ClusterCommands bool
 
 	// Version is reported by INFO.
 	Version string

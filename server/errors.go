@@ -8,12 +8,11 @@ import (
 var (
 	errHelloNoAuth = semaphore.Errorf("NOAUTH", "HELLO must be called with the client already authenticated, otherwise the "+
 		"HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
-	errNoProto         = semaphore.Errorf("NOPROTO", "unsupported protocol version")
-	errExecAborted     = semaphore.Errorf("EXECABORT", "Transaction discarded because of previous errors.")
-	errNoPassword      = errorf("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
-	errSyntax          = errorf("syntax error")
-	errNotInteger      = errorf("value is not an integer or out of range")
-	errClusterDisabled = errorf("This instance has cluster support disabled")
+	errNoProto     = semaphore.Errorf("NOPROTO", "unsupported protocol version")
+	errExecAborted = semaphore.Errorf("EXECABORT", "Transaction discarded because of previous errors.")
+	errNoPassword  = errorf("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
+	errSyntax      = errorf("syntax error")
+	errNotInteger  = errorf("value is not an integer or out of range")
 )
 
 // Errors that are specific to semserver.

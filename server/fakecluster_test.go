@@ -16,18 +16,17 @@ import (
 type fakeCluster struct {
 	mu    sync.Mutex // guards the fields below
 	nodes []Member
-	term  uint64
-	err   error         // returned by every method except Topology
+	err   error         // returned by every method except List
 	hold  chan struct{} // if set, ClusterAdmin calls block until it is closed
 	ended int           // number of canceled calls
 }
 
 func newFakeCluster() *fakeCluster {
-	return &fakeCluster{term: 7, nodes: []Member{
-		{ID: "cccccccccccccccc", Label: "twin", Address: "10.0.0.3:7361", ClientAddress: "node3.example:7360", Role: RoleUnreachable, Applied: -1, Lag: -1},
-		{ID: "bbbbbbbbbbbbbbbb", Label: "b", Address: "10.0.0.2:7361", ClientAddress: "10.0.0.2:7360", Role: RoleFollower, Voter: true, Self: true, Applied: 40,
+	return &fakeCluster{nodes: []Member{
+		{ID: "cccccccccccccccc", Label: "twin", Address: "10.0.0.3:7361", ClientAddress: "node3.example:7360", Role: "unreachable", Applied: -1, Lag: -1},
+		{ID: "bbbbbbbbbbbbbbbb", Label: "b", Address: "10.0.0.2:7361", ClientAddress: "10.0.0.2:7360", Role: "follower", Voter: true, Self: true, Applied: 40,
 			Reachable: true, Version: "1.2", Uptime: time.Minute, Lag: 1},
-		{ID: "dddddddddddddddd", Label: "twin", Address: "[2001:db8::1]:7361", ClientAddress: "[2001:db8::1]:7360", Role: RoleLeader, Voter: true, Applied: 41,
+		{ID: "dddddddddddddddd", Label: "twin", Address: "[2001:db8::1]:7361", ClientAddress: "[2001:db8::1]:7360", Role: "leader", Voter: true, Applied: 41,
 			Reachable: true, Version: "1.3", Uptime: time.Second},
 	}}
 }
@@ -35,7 +34,7 @@ func newFakeCluster() *fakeCluster {
 func startInCluster(t *testing.T, change ...func(*Config)) (*testServer, *fakeCluster) {
 	t.Helper()
 	n := newFakeCluster()
-	r := start(t, append(change, func(c *Config) { c.Members, c.ClusterAdmin = n, n })...)
+	r := start(t, append(change, func(c *Config) { c.ClusterAdmin = n })...)
 	return r, n
 }
 
@@ -45,16 +44,10 @@ func (t *fakeCluster) change(f func(*fakeCluster)) {
 	f(t)
 }
 
-func (t *fakeCluster) List() ([]Member, error) {
+func (t *fakeCluster) List() []Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Clone(t.nodes), t.err
-}
-
-func (t *fakeCluster) Topology() Topology {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return Topology{slices.Clone(t.nodes), t.term}
+	return slices.Clone(t.nodes)
 }
 
 func (t *fakeCluster) block(ctx context.Context) error {
@@ -82,7 +75,7 @@ func (t *fakeCluster) Add(ctx context.Context, address string) (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	id := fmt.Sprintf("%016d", len(t.nodes))
-	t.nodes = append(t.nodes, Member{ID: id, Address: address, Role: RoleFollower, Applied: -1})
+	t.nodes = append(t.nodes, Member{ID: id, Address: address, Role: "follower", Applied: -1})
 	return id, nil
 }
 
@@ -103,20 +96,19 @@ func (t *fakeCluster) Transfer(ctx context.Context, id string) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	at := slices.IndexFunc(t.nodes, func(m Member) bool { return m.ID == id || id == "" && m.Role == RoleFollower })
+	at := slices.IndexFunc(t.nodes, func(m Member) bool { return m.ID == id || id == "" && m.Role == "follower" })
 	if at < 0 {
 		return errors.New("no such member: " + id)
 	}
-	if t.nodes[at].Role == RoleUnreachable {
+	if t.nodes[at].Role == "unreachable" {
 		return semaphore.Errorf(semaphore.CodeDown, "%s cannot be reached", id)
 	}
 	for i := range t.nodes {
-		if t.nodes[i].Role == RoleLeader {
-			t.nodes[i].Role = RoleFollower
+		if t.nodes[i].Role == "leader" {
+			t.nodes[i].Role = "follower"
 		}
 	}
-	t.nodes[at].Role = RoleLeader
-	t.term++
+	t.nodes[at].Role = "leader"
 	return nil
 }
 

@@ -7,20 +7,14 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
-// Members lists the nodes of the cluster. It must be safe for concurrent use.
-type Members interface {
-	// List returns the members for an operator. It may contact other nodes and take seconds.
-	List() ([]Member, error)
-	// Topology returns this node's current view. It must not block.
-	Topology() Topology
-}
-
-// ClusterAdmin changes the cluster. It must work on any node and be safe for concurrent use. Its methods must
-// return within seconds, because Shutdown waits for them.
+// ClusterAdmin lists and changes the nodes of the cluster. It must work on any node and be safe for concurrent use.
+// Its methods must return within seconds, because Shutdown waits for them.
 //
 // The context is canceled when the client disconnects; a change must not start after that. Errors are sent to
 // the client, with the code ERR unless they wrap a *semaphore.Error.
 type ClusterAdmin interface {
+	// List returns the members as this node sees them. It must not block.
+	List() []Member
 	// Add adds the empty node at a peer address (host:port), and returns its ID.
 	Add(ctx context.Context, address string) (id string, err error)
 	// Remove removes a node, which need not be running. It returns false if there is no such member.
@@ -31,21 +25,12 @@ type ClusterAdmin interface {
 	Snapshot(ctx context.Context) error
 }
 
-// Roles of a Member.
-const (
-	RoleLeader      = "leader"
-	RoleFollower    = "follower"
-	RoleCandidate   = "candidate"
-	RoleUnreachable = "unreachable"
-	RoleUnknown     = "unknown" // not contacted yet
-)
-
 // Member is a node of the cluster.
 type Member struct {
 	ID            string // generated with the data directory
 	Label         string // chosen by the operator; may be empty
 	Address       string // host:port for peers; empty if it has none
-	Role          string
+	Role          string // leader, follower, candidate, unreachable, or unknown if not contacted yet
 	Voter         bool
 	Self          bool   // this is the local node
 	ClientAddress string // host:port for clients; empty if unknown
@@ -78,12 +63,4 @@ func (m Member) wireNode() wire.Node {
 		node.Lag = new(m.Lag)
 	}
 	return node
-}
-
-// Topology is one node's view of the cluster.
-type Topology struct {
-	// Nodes are the members. At most one has RoleLeader.
-	Nodes []Member
-	// Term increases with every change of leader.
-	Term uint64
 }

@@ -9,19 +9,10 @@ import (
 )
 
 func TestTranscripts(t *testing.T) {
-	transcript.Run(t, "testdata/*.txt", func(t *testing.T, file string) []string {
+	transcript.Run(t, "testdata/*.txt", func(t *testing.T, _ string) []string {
 		r, _ := startInCluster(t, func(c *Config) {
 			c.Templates = []command.TemplateRule{capacityRule("auto:*", 2)}
-			c.ClusterCommands = file == "cluster.txt"
 		})
-		return []string{r.addr}
-	})
-}
-
-// TestHandshakes replays what client libraries send when they connect.
-func TestHandshakes(t *testing.T) {
-	transcript.Run(t, "testdata/handshakes/*.txt", func(t *testing.T, file string) []string {
-		r, _ := startInCluster(t, func(c *Config) { c.ClusterCommands = file == "cluster.txt" })
 		return []string{r.addr}
 	})
 }

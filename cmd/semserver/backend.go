@@ -50,7 +50,6 @@ func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.C
 
 	serverConfig.Report = infoSection("Raft", node.Report)
 	serverConfig.UsedMemory = node.UsedMemory
-	serverConfig.Members = clusterAdapter{node}
 	serverConfig.ClusterAdmin = clusterAdapter{node}
 	serverConfig.Backups = clusterAdapter{node}
 	return nil
@@ -94,17 +93,15 @@ func infoSection[F ~struct{ Name, Value string }](name string, report func() []F
 	}
 }
 
-// clusterAdapter implements server.Members, server.ClusterAdmin and server.Backups.
+// clusterAdapter implements server.ClusterAdmin and server.Backups.
 type clusterAdapter struct{ *cluster.Node }
 
-func (c clusterAdapter) List() ([]server.Member, error) { return c.Topology().Nodes, nil }
-
-func (c clusterAdapter) Topology() server.Topology {
-	t := server.Topology{Term: c.Term()}
+func (c clusterAdapter) List() []server.Member {
+	var members []server.Member
 	for _, m := range c.Members() {
-		t.Nodes = append(t.Nodes, server.Member(m))
+		members = append(members, server.Member(m))
 	}
-	return t
+	return members
 }
 
 func (c clusterAdapter) Backup(ctx context.Context) (server.Backup, error) { return c.Node.Backup(ctx) }

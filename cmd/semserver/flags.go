@@ -108,7 +108,6 @@ func (c *config) clusterFlags() *pflag.FlagSet {
 	testFlag(f, duration(&n.WaiterGrace), "waiter-grace", "How long waiters keep their queue positions after their node stops or fails")
 	f.Var(size(&c.maxMemory), "max-memory", "Quota for semaphores, holders and waiters; 0 for none (default: a quarter of the memory limit, or 1GiB)")
 	testFlag(f, integer(&n.SnapshotBytes), "snapshot-bytes", "Size of the Raft log, in bytes, that triggers a snapshot; it grows with a state above 256MiB")
-	f.Var(yesNo(&c.server.ClusterCommands), "cluster-commands", "Present the nodes to clients as a Redis Cluster with one shard (experimental)")
 	f.Var(text(&n.RecoverSingle, "NODE@TERM:INDEX"), "recover-single", "Continue with this node alone after a permanent loss of quorum, once; the survivor logs the value; may lose recent changes")
 	return f
 }

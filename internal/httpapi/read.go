@@ -373,8 +373,8 @@ func (s *Server) getHealth(*request) response {
 		result = health{Reason: err.Error()}
 	}
 
-	nodes, isCluster := s.attached.Load().cluster.Nodes()
-	if !isCluster {
+	nodes, err := s.attached.Load().cluster.ListNodes()
+	if err != nil { // Redis mode has no nodes
 		return okResponse(result)
 	}
 	result.clusterHealth = &clusterHealth{Quorum: wire.HasQuorum(nodes)}

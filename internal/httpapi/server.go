@@ -113,10 +113,8 @@ func New(cfg Config) *Server {
 
 // Cluster lists the nodes. Package server implements it.
 type Cluster interface {
-	// ListNodes may ask the nodes, and fails in Redis mode.
+	// ListNodes returns this node's view without blocking. It fails only in Redis mode.
 	ListNodes() ([]wire.Node, error)
-	// Nodes returns this node's view without blocking, and false in Redis mode.
-	Nodes() ([]wire.Node, bool)
 }
 
 // attachment holds the arguments of Attach.

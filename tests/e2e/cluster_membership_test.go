@@ -123,7 +123,7 @@ func TestClusterRemovedNodeShutsDownGracefully(t *testing.T) {
 func TestClusterReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
 	t.Parallel()
 	const size = 5
-	cluster := startSteadyCluster(t, size, "--cluster-commands", "yes")
+	cluster := startSteadyCluster(t, size)
 	named := map[string]bool{}
 	for _, n := range cluster.Nodes {
 		all := members(t, n)
@@ -131,6 +131,7 @@ func TestClusterReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
 		for _, m := range all {
 			if m.Role == "leader" {
 				leaders++
+				named[m.ID] = true
 			}
 			if m.Role != "unknown" && m.Role != "unreachable" && m.ClientAddr != "" && m.Label != "" {
 				reached++
@@ -139,13 +140,8 @@ func TestClusterReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
 		if len(all) != size || leaders != 1 || reached != size {
 			t.Errorf("SEM.NODE LIST at node %v: got %+v, want %d reachable members and a leader", n, all, size)
 		}
-		leader, err := slotsLeader(n)
-		if err != nil {
-			t.Error(err)
-		}
-		named[leader] = true
 	}
 	if len(named) != 1 {
-		t.Errorf("CLUSTER SLOTS names the leaders %v, want one", named)
+		t.Errorf("the nodes name the leaders %v, want one", named)
 	}
 }

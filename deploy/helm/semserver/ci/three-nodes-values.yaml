@@ -15,7 +15,6 @@ networkPolicy:
     - podSelector: {matchLabels: {app: prometheus}}
 config:
   max-semaphores: 2000000
-  cluster-commands: "yes"
 semaphores:
   - match: "llm-*"
     capacity: 100
