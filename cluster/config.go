@@ -46,8 +46,6 @@ type Config struct {
 	PeerListen string
 	// PeerAdvertise is the host:port at which other nodes reach this one. The default is PeerListen.
 	PeerAdvertise string
-	// ClientAdvertise is the host:port at which clients reach this node.
-	ClientAdvertise string
 	// Join lists peer addresses for discovery. It may include this node's.
 	Join []string
 	// BootstrapExpect is the number of empty nodes that form a new cluster. With 0 the node only joins.

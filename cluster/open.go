@@ -94,7 +94,6 @@ func (n *Node) membershipConfig() membership.Config {
 		Logger:          n.cfg.Logger,
 		Label:           n.cfg.Label,
 		UniqueLabel:     n.cfg.UniqueLabel,
-		ClientAddress:   n.cfg.ClientAdvertise,
 		Version:         version.Name(),
 		Join:            n.cfg.Join,
 		BootstrapExpect: n.cfg.BootstrapExpect,

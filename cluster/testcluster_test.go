@@ -51,7 +51,6 @@ func (f *testCluster) prepare(name string, expect int) {
 	cfg := testConfig(f.t.TempDir())
 	cfg.Label = "node-" + name
 	cfg.PeerListen = freeAddress(f.t)
-	cfg.ClientAdvertise = name + ".example:7360"
 	cfg.BootstrapExpect = expect
 	cfg.ElectionTimeout = 150 * time.Millisecond
 	f.cfg[name] = cfg

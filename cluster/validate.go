@@ -59,12 +59,12 @@ func (c Config) validateStart() error {
 // validatePeers checks the addresses of this node and its peers, and their authentication.
 func (c Config) validatePeers() error {
 	if c.PeerAdvertise != "" {
-		if err := CheckAddress("--peer-advertise", c.PeerAdvertise); err != nil {
+		if err := checkAddress("--peer-advertise", c.PeerAdvertise); err != nil {
 			return err
 		}
 	}
 	for _, address := range c.Join {
-		if err := CheckAddress("--join", address); err != nil {
+		if err := checkAddress("--join", address); err != nil {
 			return err
 		}
 	}
@@ -75,8 +75,8 @@ func (c Config) validatePeers() error {
 	return c.PeerSecurity.Check(c.PeerListen, c.PeerAdvertise)
 }
 
-// CheckAddress returns an error unless address is a host:port that can be dialed. The error starts with name.
-func CheckAddress(name, address string) error {
+// checkAddress returns an error unless address is a host:port that can be dialed. The error starts with name.
+func checkAddress(name, address string) error {
 	if !dialable(address) {
 		return fmt.Errorf("%s: invalid address %q; use a specific host and port, such as node1:7361", name, address)
 	}

@@ -15,7 +15,7 @@ func nodeCommand() *command.Spec {
 	return &command.Spec{Name: "sem.node", Summary: "Manages the nodes in cluster mode.", Subcommands: []*command.Spec{
 		{Name: "list", Flags: command.Admin, Handler: handleNodeList,
 			Summary: "Lists the nodes of the cluster, sorted by label.",
-			Reply:   "One map per node: id, label, address, role, voter, self, client_address, applied_index (-1 if unknown), reachable, version, uptime_ms, and lag in log entries behind the leader. The last two are null if unknown."},
+			Reply:   "One map per node: id, label, address, role, voter, self, applied_index (-1 if unknown), reachable, version, uptime_ms, and lag in log entries behind the leader. The last two are null if unknown."},
 		{Name: "add", Usage: "address", Flags: command.Admin, Handler: withClusterAdmin((*Server).addNode),
 			Summary: "Adds the empty node at this peer address.",
 			Reply:   "The node's ID."},

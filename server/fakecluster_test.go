@@ -23,10 +23,10 @@ type fakeCluster struct {
 
 func newFakeCluster() *fakeCluster {
 	return &fakeCluster{nodes: []Member{
-		{ID: "cccccccccccccccc", Label: "twin", Address: "10.0.0.3:7361", ClientAddress: "node3.example:7360", Role: "unreachable", Applied: -1, Lag: -1},
-		{ID: "bbbbbbbbbbbbbbbb", Label: "b", Address: "10.0.0.2:7361", ClientAddress: "10.0.0.2:7360", Role: "follower", Voter: true, Self: true, Applied: 40,
+		{ID: "cccccccccccccccc", Label: "twin", Address: "10.0.0.3:7361", Role: "unreachable", Applied: -1, Lag: -1},
+		{ID: "bbbbbbbbbbbbbbbb", Label: "b", Address: "10.0.0.2:7361", Role: "follower", Voter: true, Self: true, Applied: 40,
 			Reachable: true, Version: "1.2", Uptime: time.Minute, Lag: 1},
-		{ID: "dddddddddddddddd", Label: "twin", Address: "[2001:db8::1]:7361", ClientAddress: "[2001:db8::1]:7360", Role: "leader", Voter: true, Applied: 41,
+		{ID: "dddddddddddddddd", Label: "twin", Address: "[2001:db8::1]:7361", Role: "leader", Voter: true, Applied: 41,
 			Reachable: true, Version: "1.3", Uptime: time.Second},
 	}}
 }

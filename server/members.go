@@ -27,14 +27,13 @@ type ClusterAdmin interface {
 
 // Member is a node of the cluster.
 type Member struct {
-	ID            string // generated with the data directory
-	Label         string // chosen by the operator; may be empty
-	Address       string // host:port for peers; empty if it has none
-	Role          string // leader, follower, candidate, unreachable, or unknown if not contacted yet
-	Voter         bool
-	Self          bool   // this is the local node
-	ClientAddress string // host:port for clients; empty if unknown
-	Applied       int64  // index of the last applied log entry; -1 if unknown
+	ID      string // generated with the data directory
+	Label   string // chosen by the operator; may be empty
+	Address string // host:port for peers; empty if it has none
+	Role    string // leader, follower, candidate, unreachable, or unknown if not contacted yet
+	Voter   bool
+	Self    bool  // this is the local node
+	Applied int64 // index of the last applied log entry; -1 if unknown
 
 	Reachable bool          // it runs, and has answered recently
 	Version   string        // of its binary; empty if unknown
@@ -45,16 +44,15 @@ type Member struct {
 // wireNode returns the member as clients see it.
 func (m Member) wireNode() wire.Node {
 	node := wire.Node{
-		ID:            m.ID,
-		Label:         m.Label,
-		Address:       m.Address,
-		Role:          m.Role,
-		Voter:         m.Voter,
-		Self:          m.Self,
-		ClientAddress: m.ClientAddress,
-		Applied:       m.Applied,
-		Reachable:     m.Reachable,
-		Version:       m.Version,
+		ID:        m.ID,
+		Label:     m.Label,
+		Address:   m.Address,
+		Role:      m.Role,
+		Voter:     m.Voter,
+		Self:      m.Self,
+		Applied:   m.Applied,
+		Reachable: m.Reachable,
+		Version:   m.Version,
 	}
 	if m.Reachable {
 		node.UptimeMS = new(m.Uptime.Milliseconds())

@@ -48,7 +48,7 @@ func runNodeList(ctx context.Context, c *client.Client, out *printer) error {
 	}
 
 	list := listing[wire.Node]{
-		header: row{"LABEL", "ROLE", "VOTER", "SELF", "ADDRESS", "ID", "CLIENT ADDRESS", "VERSION", "UPTIME", "LAG"},
+		header: row{"LABEL", "ROLE", "VOTER", "SELF", "ADDRESS", "ID", "VERSION", "UPTIME", "LAG"},
 		empty:  "this node has not joined a cluster yet",
 		row:    nodeRow,
 		object: func(node wire.Node) object { return objectOf(node) },
@@ -65,7 +65,7 @@ func nodeRow(node wire.Node) row {
 	if node.Lag != nil {
 		lag = *node.Lag
 	}
-	return row{node.Label, node.Role, node.Voter, node.Self, node.Address, node.ID, node.ClientAddress, node.Version, uptime, lag}
+	return row{node.Label, node.Role, node.Voter, node.Self, node.Address, node.ID, node.Version, uptime, lag}
 }
 
 type nodeAddOptions struct {

@@ -58,7 +58,7 @@ func TestStartServeAndStop(t *testing.T) {
 		return json.Unmarshal(regexp.MustCompile(`.*"msg":"ready".*`).Find([]byte(log.String())), &ready)
 	})
 
-	wantResponse(t, "tcp", ready.Listen, "SEM.NODE LIST\r\nINFO\r\nQUIT\r\n", ready.Listen, "# Raft")
+	wantResponse(t, "tcp", ready.Listen, "SEM.NODE LIST\r\nINFO\r\nQUIT\r\n", "applied_index", "# Raft")
 	wantResponse(t, "unix", ready.Unix, "PING\r\nQUIT\r\n", "+PONG")
 	wantResponse(t, "tcp", ready.HTTP, "GET /readyz HTTP/1.0\r\n\r\n", "200 OK")
 	wantResponse(t, "tcp", ready.HTTP, "GET /metrics HTTP/1.0\r\n\r\n", "semserver_build_info", "semserver_commit_duration_seconds", "semserver_connections")

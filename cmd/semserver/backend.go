@@ -33,9 +33,6 @@ func (a *app) openBackend(registry prometheus.Registerer, serverConfig *server.C
 
 func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.Config) error {
 	cfg := a.cfg.cluster
-	if cfg.ClientAdvertise == "" {
-		cfg.ClientAdvertise = a.clientAddress()
-	}
 	cfg.Metrics = cluster.NewMetrics(registry)
 	cfg.Expired = a.observers.Expired
 	cfg.Applied = a.observers.history.Applied

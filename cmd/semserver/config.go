@@ -244,13 +244,6 @@ func (c *config) completeCluster() error {
 		node.PeerSecurity.Secret = []byte(secret)
 	}
 
-	// Check an explicit --client-advertise here rather than in Validate. Validate also sees the default that
-	// openCluster derives, which may have a wildcard host.
-	if node.ClientAdvertise != "" {
-		if err := cluster.CheckAddress("--client-advertise", node.ClientAdvertise); err != nil {
-			return err
-		}
-	}
 	return node.Validate()
 }
 

@@ -48,7 +48,7 @@ func TestInvalidValueNamesItsFlag(t *testing.T) {
 		"--acl-file=" + file, "--acl-file=a --password-file=b", "--tls-cert=c", "--tls-key=k",
 
 		"--data-dir=", "--node-id=" + long, "--hold=0s", "--waiter-grace=0s", "--snapshot-bytes=0", "--election-timeout=99ms",
-		"--join=node", "--join=a:1,,b:1", "--join=0.0.0.0:1", "--peer-advertise=node:0", "--client-advertise=:7360",
+		"--join=node", "--join=a:1,,b:1", "--join=0.0.0.0:1", "--peer-advertise=node:0",
 		"--bootstrap-expect=-1", "--bootstrap-expect=3", "--join=a:1 --bootstrap-expect=16",
 		"--recover-single=yes", "--join=a:1 --peer-cert=c", "--join=a:1 --peer-cert=c --plain-peers",
 		"--cluster-secret-file=/nowhere", "--max-memory=lots", "--max-memory=-1", "--max-memory=512", "--max-memory=9EiB",

@@ -98,7 +98,6 @@ func (c *config) clusterFlags() *pflag.FlagSet {
 	f.Var(integer(&n.BootstrapExpect), "bootstrap-expect", "Number of empty nodes that form a new cluster; 0 to join an existing one")
 	f.Var(address(&n.PeerListen), "peer-listen", "Address for other nodes (default: "+defaultPeerListen+" with --join or --bootstrap-expect)")
 	f.Var(address(&n.PeerAdvertise), "peer-advertise", "Address at which other nodes reach this one (default: --peer-listen)")
-	f.Var(address(&n.ClientAdvertise), "client-advertise", "Address at which clients reach this node (default: derived from --listen or --tls-listen)")
 	f.Var(text(&c.secretFile, "FILE"), "cluster-secret-file", "File with a shared secret of at least 32 characters that secures traffic between nodes")
 	f.Var(text(&n.PeerSecurity.CertFile, "FILE"), "peer-cert", "PEM certificate for mutual TLS between nodes, reloaded on change")
 	f.Var(text(&n.PeerSecurity.KeyFile, "FILE"), "peer-key", "PEM private key for --peer-cert")

@@ -111,27 +111,3 @@ func removeStaleSocket(path string) error {
 
 // peerAddress returns the address at which other nodes reach this one, or "".
 func (c *config) peerAddress() string { return cmp.Or(c.cluster.PeerAdvertise, c.cluster.PeerListen) }
-
-// clientAddress returns the default for --client-advertise. It prefers a listener that other machines can reach,
-// and replaces a wildcard host with that of the peer address.
-func (a *app) clientAddress() string {
-	l := a.tcp
-	onlyTLSIsRemote := a.tls.remote() && !a.tcp.remote()
-	if a.tcp.addr == "" || onlyTLSIsRemote {
-		l = a.tls
-	}
-	if l.addr == "" {
-		return ""
-	}
-
-	// Take the host from the flag. Take the port from the socket, because the flag may say 0.
-	host, _, _ := net.SplitHostPort(l.addr)
-	_, port, _ := net.SplitHostPort(l.String())
-
-	isWildcard := host == "" || net.ParseIP(host).IsUnspecified()
-	peerHost, _, err := net.SplitHostPort(a.cfg.peerAddress())
-	if isWildcard && err == nil {
-		host = peerHost
-	}
-	return net.JoinHostPort(host, port)
-}

@@ -6,29 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/semserver/semserver/internal/testing/testutil"
 )
-
-func TestDefaultClientAddress(t *testing.T) {
-	tls := tlsArgs(testutil.NewAuthority(t).Issue(t, "a"))
-	for args, want := range map[string]string{
-		"":                                      "127.0.0.1:7360",
-		"--listen= --unix=/s":                   "",
-		"--listen=0.0.0.0:1":                    "0.0.0.0:1",
-		"--listen=:1 --peer-listen=127.0.0.1:2": "127.0.0.1:1",
-		"--listen=[::]:1 --peer-advertise=n1:2": "n1:1",
-		"--listen=10.0.0.1:1 --peer-advertise=n1:2":         "10.0.0.1:1",
-		tls + "--listen= --tls-listen=127.0.0.1:2":          "127.0.0.1:2",
-		tls + "--tls-listen=127.0.0.1:2":                    "127.0.0.1:7360",
-		tls + "--tls-listen=10.0.0.1:2":                     "10.0.0.1:2",
-		tls + "--listen=10.0.0.1:1 --tls-listen=10.0.0.1:2": "10.0.0.1:1",
-	} {
-		if cfg, _ := mustLoad(t, args); newApp(cfg).clientAddress() != want {
-			t.Errorf("%s: got %q, want %q", args, newApp(cfg).clientAddress(), want)
-		}
-	}
-}
 
 func TestStaleSocketIsReplaced(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")

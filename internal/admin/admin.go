@@ -49,16 +49,15 @@ func decodeNode(pairs []any) wire.Node {
 	}
 
 	node := wire.Node{
-		ID:            texts["id"],
-		Label:         texts["label"],
-		Address:       texts["address"],
-		Role:          texts["role"],
-		Voter:         numbers["voter"] == 1,
-		Self:          numbers["self"] == 1,
-		ClientAddress: texts["client_address"],
-		Applied:       numbers["applied_index"],
-		Reachable:     numbers["reachable"] == 1,
-		Version:       texts["version"],
+		ID:        texts["id"],
+		Label:     texts["label"],
+		Address:   texts["address"],
+		Role:      texts["role"],
+		Voter:     numbers["voter"] == 1,
+		Self:      numbers["self"] == 1,
+		Applied:   numbers["applied_index"],
+		Reachable: numbers["reachable"] == 1,
+		Version:   texts["version"],
 	}
 	if uptime, known := numbers["uptime_ms"]; known {
 		node.UptimeMS = &uptime

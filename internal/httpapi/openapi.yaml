@@ -712,7 +712,7 @@ components:
       description: "The limit that is in the way: capacity, group_limit, rate, budget or pause. Without waiters, none."
     Node:
       type: object
-      required: [id, label, address, role, voter, self, client_address, applied_index, reachable, version, uptime_ms, lag]
+      required: [id, label, address, role, voter, self, applied_index, reachable, version, uptime_ms, lag]
       properties:
         id: {type: string}
         label: {type: string}
@@ -720,7 +720,6 @@ components:
         role: {type: string, description: "leader, follower, candidate, unreachable or unknown."}
         voter: {type: boolean}
         self: {type: boolean}
-        client_address: {type: string}
         applied_index: {type: integer, format: int64, description: "-1 if unknown."}
         reachable: {type: boolean, description: "It runs, and its role is neither unreachable nor unknown."}
         version: {type: string, description: "Empty if unknown."}

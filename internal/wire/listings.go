@@ -102,18 +102,17 @@ func NewGroup(row semaphore.GroupRow) Group {
 
 // Node is an element of SEM.NODE LIST. server.Member explains the fields.
 type Node struct {
-	ID            string `json:"id"`
-	Label         string `json:"label"`
-	Address       string `json:"address"`
-	Role          string `json:"role"`
-	Voter         bool   `json:"voter"`
-	Self          bool   `json:"self"`
-	ClientAddress string `json:"client_address"`
-	Applied       int64  `json:"applied_index"`
-	Reachable     bool   `json:"reachable"`
-	Version       string `json:"version"`
-	UptimeMS      *int64 `json:"uptime_ms"` // nil unless it is reachable
-	Lag           *int64 `json:"lag"`       // nil if unknown
+	ID        string `json:"id"`
+	Label     string `json:"label"`
+	Address   string `json:"address"`
+	Role      string `json:"role"`
+	Voter     bool   `json:"voter"`
+	Self      bool   `json:"self"`
+	Applied   int64  `json:"applied_index"`
+	Reachable bool   `json:"reachable"`
+	Version   string `json:"version"`
+	UptimeMS  *int64 `json:"uptime_ms"` // nil unless it is reachable
+	Lag       *int64 `json:"lag"`       // nil if unknown
 }
 
 // HasQuorum reports whether one of the nodes leads. A leader steps down when it loses its quorum.

@@ -133,7 +133,7 @@ func TestClusterReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
 				leaders++
 				named[m.ID] = true
 			}
-			if m.Role != "unknown" && m.Role != "unreachable" && m.ClientAddr != "" && m.Label != "" {
+			if m.Role != "unknown" && m.Role != "unreachable" && m.Label != "" {
 				reached++
 			}
 		}

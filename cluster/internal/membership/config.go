@@ -58,10 +58,9 @@ type Config struct {
 	Label string // the node's name for operators
 	// UniqueLabel is set if the operator chose Label. No two live members can share such a label, and a
 	// new node replaces an unreachable member that has it.
-	UniqueLabel   bool
-	ClientAddress string
-	Version       string       // of this binary, for operators
-	Versions      VersionRange // the entry versions that this binary supports
+	UniqueLabel bool
+	Version     string       // of this binary, for operators
+	Versions    VersionRange // the entry versions that this binary supports
 
 	Join            []string // peer addresses for discovery; may include this node's
 	BootstrapExpect int      // number of empty nodes that form a cluster; 0 means join only

@@ -106,7 +106,7 @@ func (s *sim) newNode(join ...*node) *node {
 	n := &node{listen: s.newAddress()}
 	label := fmt.Sprint("node-", len(s.nodes))
 	n.cfg = Config{
-		Label: label, ClientAddress: label + ":7360", Versions: VersionRange{1, 1}, Join: addresses(join...),
+		Label: label, Versions: VersionRange{1, 1}, Join: addresses(join...),
 		ElectionTimeout: 500 * time.Millisecond, Hold: 5 * time.Second, Logger: slog.New(slog.NewTextHandler(&n.log, nil)),
 	}
 	s.wipe(n)

@@ -58,13 +58,12 @@ func (n *localNode) info() nodeInfo {
 
 	info := nodeInfo{
 		metadata: metadata{
-			ID:            n.id,
-			Label:         n.Label,
-			UniqueLabel:   n.UniqueLabel,
-			Address:       n.address,
-			ClientAddress: n.ClientAddress,
-			Version:       n.Version,
-			Versions:      n.Versions,
+			ID:          n.id,
+			Label:       n.Label,
+			UniqueLabel: n.UniqueLabel,
+			Address:     n.address,
+			Version:     n.Version,
+			Versions:    n.Versions,
 		},
 		Process:  n.process,
 		HasState: hasState,

@@ -11,7 +11,7 @@ func TestDeadMemberKeepsLabelAcrossRestart(t *testing.T) {
 		s.stop(n...)
 		s.start(n[:2]...)
 		want := Member{
-			ID: dead.id(), Label: dead.cfg.Label, Address: dead.listen, ClientAddress: dead.cfg.ClientAddress,
+			ID: dead.id(), Label: dead.cfg.Label, Address: dead.listen,
 			Role: RoleUnknown, Voter: true, Applied: -1, Lag: -1,
 		}
 		equal(s, "member at the start", n[0].describe(dead), want)

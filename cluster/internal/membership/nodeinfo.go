@@ -36,13 +36,12 @@ type WriteStatus struct {
 
 // metadata is the part of nodeInfo that changes only when a node restarts.
 type metadata struct {
-	ID            string       `json:"id"`
-	Label         string       `json:"label"`
-	UniqueLabel   bool         `json:"unique_label"`
-	Address       string       `json:"address"` // advertised peer address
-	ClientAddress string       `json:"client_address"`
-	Version       string       `json:"version"`
-	Versions      VersionRange `json:"versions"`
+	ID          string       `json:"id"`
+	Label       string       `json:"label"`
+	UniqueLabel bool         `json:"unique_label"`
+	Address     string       `json:"address"` // advertised peer address
+	Version     string       `json:"version"`
+	Versions    VersionRange `json:"versions"`
 }
 
 // sameLabel reports whether two nodes claim the same unique label.

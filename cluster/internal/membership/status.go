@@ -12,14 +12,13 @@ import (
 
 // Member describes one node of the cluster.
 type Member struct {
-	ID            string // Raft server ID
-	Label         string // empty if unknown
-	Address       string // peer address; empty for a standalone node
-	Role          string // RoleLeader, "follower", "candidate", RoleUnreachable or RoleUnknown
-	Voter         bool
-	Self          bool   // it is the node that was asked
-	ClientAddress string // empty if unknown
-	Applied       int64  // last applied log index; -1 if unknown
+	ID      string // Raft server ID
+	Label   string // empty if unknown
+	Address string // peer address; empty for a standalone node
+	Role    string // RoleLeader, "follower", "candidate", RoleUnreachable or RoleUnknown
+	Voter   bool
+	Self    bool  // it is the node that was asked
+	Applied int64 // last applied log index; -1 if unknown
 
 	Reachable bool          // it runs, and is not RoleUnreachable
 	Version   string        // of its binary; empty if unknown
@@ -35,16 +34,15 @@ func (m *Manager) Members() []Member {
 		id := string(s.ID)
 		r := m.list.get(id)
 		member := Member{
-			ID:            id,
-			Label:         r.Label,
-			ClientAddress: r.ClientAddress,
-			Role:          r.role(),
-			Voter:         s.Suffrage == raft.Voter,
-			Self:          id == m.self.id,
-			Applied:       -1,
-			Reachable:     r.reachable(),
-			Version:       r.Version,
-			Lag:           -1,
+			ID:        id,
+			Label:     r.Label,
+			Role:      r.role(),
+			Voter:     s.Suffrage == raft.Voter,
+			Self:      id == m.self.id,
+			Applied:   -1,
+			Reachable: r.reachable(),
+			Version:   r.Version,
+			Lag:       -1,
 		}
 		if member.Reachable {
 			member.Uptime = r.Uptime + time.Since(r.updated)

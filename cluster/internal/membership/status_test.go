@@ -15,7 +15,7 @@ func TestReadyNodeDescribesAllMembers(t *testing.T) {
 			for i, m := range n {
 				got := viewer.describe(m)
 				equal(s, "member", got, Member{
-					ID: m.id(), Label: m.cfg.Label, Address: m.listen, ClientAddress: m.cfg.ClientAddress,
+					ID: m.id(), Label: m.cfg.Label, Address: m.listen,
 					Role: []string{"leader", "follower", "follower"}[i], Voter: true, Self: m == viewer, Applied: got.Applied,
 					Reachable: true, Uptime: got.Uptime, Lag: got.Lag,
 				})

@@ -151,7 +151,7 @@ func (c *Cluster) AwaitMembers(want int) {
 func healthy(members []Member) bool {
 	leaders := 0
 	for _, m := range members {
-		if m.Role == "unreachable" || !m.Voter || m.ClientAddr == "" {
+		if m.Role == "unreachable" || !m.Voter || m.Label == "" {
 			return false
 		}
 		if m.Role == "leader" {

@@ -74,12 +74,11 @@ func (n *Node) AwaitCatchUp(other *Node) {
 
 // Member is a row of SEM.NODE LIST.
 type Member struct {
-	ID         string // the identity in Raft, which changes when the data directory is wiped
-	Label      string // the value of --node-id
-	Role       string
-	ClientAddr string
-	Voter      bool
-	Self       bool // the row describes the node that was asked
+	ID    string // the identity in Raft, which changes when the data directory is wiped
+	Label string // the value of --node-id
+	Role  string
+	Voter bool
+	Self  bool // the row describes the node that was asked
 }
 
 // Members returns the members of the cluster, as this node knows them. Any goroutine may call it.
@@ -97,12 +96,11 @@ func (n *Node) Members() ([]Member, error) {
 	for _, row := range rows {
 		fields := resptest.Fields(row)
 		members = append(members, Member{
-			ID:         fields["id"],
-			Label:      fields["label"],
-			Role:       fields["role"],
-			ClientAddr: fields["client_address"],
-			Voter:      fields["voter"] == "1",
-			Self:       fields["self"] == "1",
+			ID:    fields["id"],
+			Label: fields["label"],
+			Role:  fields["role"],
+			Voter: fields["voter"] == "1",
+			Self:  fields["self"] == "1",
 		})
 	}
 	return members, nil

@@ -92,7 +92,6 @@ spec:
         - {{ print "--redis=" .Values.redis.url | quote }}
         {{- else }}
         - --node-id=$(POD_NAME)
-        - --client-advertise=$(POD_NAME).{{ $peers }}:7360
         - --peer-advertise=$(POD_NAME).{{ $peers }}:7361
         - --peer-listen=0.0.0.0:7361
         - --cluster-secret-file=/secrets/peers/cluster-secret

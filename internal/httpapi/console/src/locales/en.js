@@ -356,7 +356,7 @@ export default {
   uptime: "Uptime",
   lag: "Lag",
   version: "Version",
-  addresses: "Client and peer address",
+  peerAddress: "Peer address",
   self: "This node",
   nonvoter: "Non-voter",
   applied: "Applied index",

@@ -345,7 +345,7 @@ export default {
   uptime: "运行时间",
   lag: "落后",
   version: "版本",
-  addresses: "客户端地址与集群通信地址",
+  peerAddress: "集群通信地址",
   self: "当前节点",
   nonvoter: "无投票权",
   applied: "已应用索引",

@@ -29,16 +29,7 @@ const COLUMNS = [
   { label: t.lag, kind: "number short", cell: (n) => known(n.lag, formatNumber) },
   { label: t.version, kind: "medium", cell: (n) => <Name text={n.version || NONE} /> },
   { label: t.applied, kind: "number", cell: (n) => known(n.applied_index, formatNumber) },
-  {
-    label: t.addresses,
-    kind: "full text",
-    cell: (n) => (
-      <>
-        <div>{n.client_address || NONE}</div>
-        <small class="muted">{n.address}</small>
-      </>
-    ),
-  },
+  { label: t.peerAddress, kind: "full text", cell: (n) => n.address || NONE },
 ];
 
 export function Nodes() {
