@@ -14,7 +14,6 @@ import (
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semserver/internal/eventlog"
 	"github.com/semserver/semserver/internal/budget"
-	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/filewatch"
 	"github.com/semserver/semserver/internal/history"
 	"github.com/semserver/semserver/internal/httpapi"
@@ -62,7 +61,6 @@ type config struct {
 	tls             filewatch.CertFiles
 	redisURL        string // empty in cluster mode
 	maxMemory       *int64 // nil for the default
-	defaultCapacity []command.TemplateRule
 
 	// fileTemplates is the section "semaphores" of the file, the only setting that has no flag.
 	fileTemplates []semfile.Entry
@@ -128,7 +126,7 @@ func (c *config) validate() error {
 
 	steps := []func() error{
 		c.completeBackend,
-		c.completeServer,
+		func() error { return c.checkServer(c.server, c.redisMode()) },
 		c.metrics.Validate,
 		c.completeHistory,
 		c.checkGrafanaURL,

@@ -41,7 +41,6 @@ func TestInvalidValueNamesItsFlag(t *testing.T) {
 		"--no-such-flag", "--max-clients", "--max-clients=many", "--max-clients=0", "--log-level=loud", "--protected-mode=maybe",
 		"--allow-host=semserver:7362", "--allow-host=*.svc",
 		"--listen=7360", "--listen=:65536", "--listen=", "--http=127.0.0.1:7360", "--max-wait=-1s",
-		"--default-capacity=4", "--default-capacity=a=", "--default-capacity=a=-1",
 		"--default-lease=0s", "--default-idle=0s", "--max-lease=1s", "--max-waiters=-1", "--max-waiters-all=1", "--max-semaphores=0",
 		"--password-file=/nowhere", "--password-file=" + writeFile(t, "\nsecond"), "--password-file=" + writeFile(t, long),
 		"--old-password-file=" + file, "--metrics-password-file=" + file,

@@ -78,7 +78,6 @@ func (c *config) securityFlags() *pflag.FlagSet {
 func (c *config) semaphoreFlags() *pflag.FlagSet {
 	f := newSection("Semaphores")
 	s := &c.server
-	f.Var(list(&c.defaultCapacity, "PATTERN=N", parseCapacityRule), "default-capacity", "Create semaphores that match a glob on first use, with capacity N; repeatable, first match wins, after the file's \"semaphores\"")
 	f.Var(duration(&s.Limits.DefaultLease), "default-lease", "Lease duration if neither the request nor the semaphore sets one")
 	testFlag(f, duration(&s.Limits.DefaultIdle), "default-idle", "How long to keep an unused semaphore that SEM.ACQUIRE created")
 	f.Var(duration(&s.MaxLease), "max-lease", "Longest LEASE that a client may request; less than the default also rejects PERSIST")

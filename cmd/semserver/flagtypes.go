@@ -12,9 +12,6 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
-
-	"github.com/semserver/semserver/internal/command"
-	"github.com/semserver/semserver/semaphore"
 )
 
 // flagValue is a pflag.Value with its own placeholder in --help, and with errors that show the expected syntax.
@@ -122,7 +119,7 @@ func yesNo(p *bool) flagValue {
 }
 
 // list returns a repeatable flag that appends the results of parse to p.
-func list[T any](p *[]T, placeholder string, parse func(string) ([]T, error)) flagValue {
+func list(p *[]string, placeholder string, parse func(string) ([]string, error)) flagValue {
 	set := func(s string) error {
 		items, err := parse(s)
 		if err != nil {
@@ -152,15 +149,4 @@ func parseHostNames(s string) ([]string, error) {
 		}
 	}
 	return names, nil
-}
-
-// parseCapacityRule parses PATTERN=N into a template that has only a capacity. The pattern may contain "=".
-func parseCapacityRule(s string) ([]command.TemplateRule, error) {
-	i := strings.LastIndexByte(s, '=')
-	n, err := strconv.ParseInt(s[i+1:], 10, 64)
-	if i < 1 || err != nil {
-		return nil, errors.New("expected PATTERN=N, such as 'customer:*=4'")
-	}
-	template := semaphore.NewTemplate(semaphore.SomeInt(n), semaphore.Settings{}, nil)
-	return []command.TemplateRule{{Pattern: s[:i], Template: template}}, nil
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/server"
 )
@@ -68,13 +67,13 @@ func TestPrecedence(t *testing.T) {
 
 func TestRepeatableSettings(t *testing.T) {
 	for args, env := range map[string][]string{
-		"--join a:1,b:2 --join=c:3 --default-capacity a,b*=1 --default-capacity=c=d=2":                       nil,
-		"--config " + writeFile(t, `{"join": ["a:1, b:2", "c:3"], "default-capacity": ["a,b*=1", "c=d=2"]}`): nil,
-		"--config " + writeFile(t, "# empty"):                                                                {"SEMSERVER_JOIN=a:1,b:2 c:3", "SEMSERVER_DEFAULT_CAPACITY=a,b*=1 c=d=2"},
+		"--join a:1,b:2 --join=c:3 --metrics-match a,b* --metrics-match=c=d":                          nil,
+		"--config " + writeFile(t, `{"join": ["a:1, b:2", "c:3"], "metrics-match": ["a,b*", "c=d"]}`): nil,
+		"--config " + writeFile(t, "# empty"):                                                         {"SEMSERVER_JOIN=a:1,b:2 c:3", "SEMSERVER_METRICS_MATCH=a,b* c=d"},
 	} {
 		c, _ := mustLoad(t, args, env...)
 		equal(t, args, c.cluster.Join, []string{"a:1", "b:2", "c:3"})
-		equal(t, args, c.server.Templates, []command.TemplateRule{capacityRule("a,b*", 1), capacityRule("c=d", 2)})
+		equal(t, args, c.metrics.Patterns, []string{"a,b*", "c=d"})
 	}
 }
 

@@ -15,9 +15,8 @@ import (
 // setting from fresh, which is valid as a whole. Only run's goroutine calls them.
 func reloadable() map[string]func(a *app, fresh *config) {
 	return map[string]func(a *app, fresh *config){
-		"log-level":        func(a *app, fresh *config) { a.cfg.level.Set(parseLevel(fresh.logLevel)) },
-		semfile.Section:    reloadTemplates,
-		"default-capacity": reloadTemplates,
+		"log-level":     func(a *app, fresh *config) { a.cfg.level.Set(parseLevel(fresh.logLevel)) },
+		semfile.Section: func(a *app, fresh *config) { a.server.Sessions().SetTemplates(fresh.server.Templates) },
 	}
 }
 

@@ -23,8 +23,12 @@ func (c *config) loadTemplates(section *yaml.Node) error {
 		if entry.MinToken != 0 {
 			return entry.Errorf("min-token", "a template cannot have a min-token; set it with semctl apply")
 		}
+
+		template := templateOf(entry)
+		c.server.Templates = append(c.server.Templates, command.TemplateRule{Pattern: entry.Name, Template: template})
+
 		// A reload compares this text. The section's own text would hide a change in an anchor outside of it.
-		c.fromFile[semfile.Section] += fmt.Sprintf("%q %d ", entry.Name, templateOf(entry).ID)
+		c.fromFile[semfile.Section] += fmt.Sprintf("%q %d ", entry.Name, template.ID)
 	}
 	c.fileTemplates = entries
 	return nil
@@ -36,16 +40,6 @@ func templateOf(entry semfile.Entry) *semaphore.Template {
 		groups = append(groups, g.Request(""))
 	}
 	return semaphore.NewTemplate(entry.Capacity, entry.Settings, groups)
-}
-
-// completeServer sets the server's templates, and validates its settings. The templates of the file come first, and
-// then one for each --default-capacity.
-func (c *config) completeServer() error {
-	for _, entry := range c.fileTemplates {
-		c.server.Templates = append(c.server.Templates, command.TemplateRule{Pattern: entry.Name, Template: templateOf(entry)})
-	}
-	c.server.Templates = append(c.server.Templates, c.defaultCapacity...)
-	return c.checkServer(c.server, c.redisMode())
 }
 
 // checkServer validates cfg together with the templates of c. A reload passes the cfg that the server is running with.
@@ -67,13 +61,7 @@ func (c *config) checkServer(cfg server.Config, redisMode bool) error {
 	return nil
 }
 
-// locateTemplate adds the line or the flag that the template came from.
+// locateTemplate adds the line that the template came from.
 func (c *config) locateTemplate(err *command.TemplateError) error {
-	if err.Index >= len(c.fileTemplates) {
-		return fmt.Errorf("--default-capacity %q: %w", err.Pattern, err.Err)
-	}
 	return fmt.Errorf("--config %s: %w", c.file, c.fileTemplates[err.Index].Errorf("match", "%w", err))
 }
-
-// reloadTemplates applies the section "semaphores" and --default-capacity.
-func reloadTemplates(a *app, fresh *config) { a.server.Sessions().SetTemplates(fresh.server.Templates) }

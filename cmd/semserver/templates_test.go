@@ -12,15 +12,16 @@ func capacityRule(pattern string, capacity int64) command.TemplateRule {
 	return command.TemplateRule{Pattern: pattern, Template: semaphore.NewTemplate(semaphore.SomeInt(capacity), semaphore.Settings{}, nil)}
 }
 
-func TestTemplatesOfTheFileComeBeforeDefaultCapacity(t *testing.T) {
+func TestTemplatesKeepTheOrderOfTheFile(t *testing.T) {
 	file := writeFile(t, `
 semaphores:
   - match: llm-*
     rate: 950/1m
     groups:
       - {name: acme, weight: 3}
+  - {match: "*", capacity: 4}
 `)
-	c, _ := mustLoad(t, "--default-capacity=*=4 --config="+file)
+	c, _ := mustLoad(t, "--config="+file)
 
 	settings := semaphore.Settings{Rate: semaphore.NewRate(950, time.Minute, 0)}
 	groups := []semaphore.SetGroup{{Group: "acme", Reset: true, Weight: semaphore.SomeInt(3)}}
@@ -35,12 +36,10 @@ func TestInvalidTemplateNamesItsLine(t *testing.T) {
 		{"line 3: a template cannot have a min-token", "", "{match: b, min-token: 5}"},
 		{`line 3: template "b": lease 2m0s is longer than --max-lease 1m0s`, "--max-lease=1m", "{match: b, lease: 2m}"},
 		{`line 3: template "ab": it would never apply, because "a*" comes first`, "", "{match: ab}"},
-		{`--default-capacity "a*": it would never apply`, "--default-capacity=a*=1", "{match: b}"},
 		{`line 3: template "b": groups, group-limit, group-rate and group-budget are only available in cluster mode`, redis, "{match: b, groups: [{name: g}]}"},
 		{`line 3: template "b": groups, group-limit`, redis, "{match: b, group-limit: 1}"},
 		{`line 3: template "b": groups, group-limit`, redis, "{match: b, group-budget: 1/1m}"},
 		{`line 3: template "b": the capacity can be at most 100000`, redis, "{match: b, capacity: 100001}"},
-		{`--default-capacity "c": the capacity can be at most 100000`, redis + " --default-capacity=c=100001", "{match: b}"},
 	} {
 		wantError(t, tt.want, tt.flags+" --config="+writeFile(t, "semaphores:\n- match: a*\n- "+tt.entry))
 	}

@@ -25,7 +25,7 @@ func TestMaxLeaseOfADayOrMoreAllowsPersist(t *testing.T) {
 func TestServerEnforcesItsLimits(t *testing.T) {
 	t.Parallel()
 	n := testserver.Start(t, "--max-waiters", "1", "--max-semaphores", "2", "--max-wait", "50s", "--max-lease", "40s",
-		"--default-lease", "7s", "--default-idle", "1h", "--max-clients", "4", "--default-capacity", "api:*=2")
+		"--default-lease", "7s", "--default-idle", "1h", "--max-clients", "4", "--config", tempFile(t, "semaphores: [{match: 'api:*', capacity: 2}]"))
 	a, b, c := n.Dial(), n.Dial(), n.Dial()
 	a.Want("OK", "SEM.CREATE", "pool", 1)
 

@@ -2,6 +2,8 @@ package faults
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
@@ -177,7 +179,9 @@ func TestRedisModeWaiterWithCapacityRecreatesSemaphore(t *testing.T) {
 func TestRedisModeWaiterWithATemplateRecreatesSemaphore(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
-	lock := newHeldLock(t, r.URL(), "--default-capacity", "k=5")
+	config := filepath.Join(t.TempDir(), "semserver.yaml")
+	noError(t, os.WriteFile(config, []byte("semaphores: [{match: k, capacity: 5}]"), 0o600))
+	lock := newHeldLock(t, r.URL(), "--config", config)
 	r.MustDo(t, "FLUSHALL")
 	wantNewerToken(t, lock.waiter.Granted(), lock.token)
 	redismode.AwaitPermits(t, r, 0, 1) // the last known capacity, not that of the template

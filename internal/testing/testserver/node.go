@@ -111,7 +111,7 @@ func (n *Node) impliedFlags() []string {
 // withoutOverridden keeps only the last occurrence of each flag that takes one value. A test can then override a flag
 // of the fixture, although the server rejects a flag that is given twice.
 func withoutOverridden(args []string) []string {
-	repeatable := []string{"--join", "--default-capacity", "--metrics-match", "--allow-host"}
+	repeatable := []string{"--join", "--metrics-match", "--allow-host"}
 
 	var kept []string
 	seen := map[string]bool{}
