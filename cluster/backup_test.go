@@ -148,7 +148,7 @@ func TestRestoreEndsWaitsOnEveryNode(t *testing.T) {
 	f := formed(t, "a", "b", "c")
 	ended := make(chan semaphore.Reply, len(f.nodes))
 	for name, n := range f.nodes {
-		paused := semaphore.NewTemplate(semaphore.SomeInt(0), semaphore.Settings{}, nil)
+		paused := &semaphore.Template{Capacity: semaphore.SomeInt(0)}
 		wait := semaphore.Acquire{Key: name, Holder: "h", Permits: 1, Wait: time.Hour, Template: paused}
 		testutil.Await(t, func() error {
 			reply := n.Do([]semaphore.Request{wait})[0]

@@ -8,14 +8,14 @@ var errOtherGroup = semaphore.Errorf(semaphore.CodeConflict, "this holder is in 
 var errPastMaxHold = semaphore.Errorf(semaphore.CodeConflict, "this holder's grant is older than MAXHOLD; release it, or use a new HOLDER")
 
 // acquire grants permits, queues the request, or answers nil. A holder that repeats its request never gets a second
-// grant or a second place in the queue. templateID replaces req.Template; see template.go.
-func (s *State) acquire(req *semaphore.Acquire, templateID uint64) semaphore.Reply {
+// grant or a second place in the queue. template replaces req.Template.
+func (s *State) acquire(req *semaphore.Acquire, template packedTemplate) semaphore.Reply {
 	if err := checkAcquire(req); err != nil {
 		return reject(err)
 	}
 	sem := s.expireFor(req.Key, req.Holder)
 	if sem == nil {
-		return s.createAndAcquire(req, templateID)
+		return s.createAndAcquire(req, template)
 	}
 	s.applyDefaults(sem, req.Group) // they decide whether the request is refused
 
@@ -52,12 +52,12 @@ func checkAcquire(req *semaphore.Acquire) *semaphore.Error {
 }
 
 // createAndAcquire creates a missing semaphore if the request or its template has a capacity, and acquires from it.
-func (s *State) createAndAcquire(req *semaphore.Acquire, templateID uint64) semaphore.Reply {
-	template := s.findTemplate(templateID)
-	if template == nil {
-		return reject(errUnknownTemplate)
+func (s *State) createAndAcquire(req *semaphore.Acquire, packed packedTemplate) semaphore.Reply {
+	template, err := packed.unpack()
+	if err != nil {
+		return reject(err)
 	}
-	sem, err := s.createImplicit(req, template)
+	sem, err := s.createImplicit(req, &template)
 	if err != nil {
 		return reject(err)
 	}
@@ -92,19 +92,13 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 	if err := s.checkSemaphoreLimit(); err != nil {
 		return nil, err
 	}
-	if err := s.checkMemory(sizeOfSemaphore(req.Key) + growthForTemplate(settings, template.Groups)); err != nil {
-		return nil, err
-	}
-	if err := s.spendOnGroups(len(template.Groups)); err != nil {
+	if err := s.checkMemory(sizeOfSemaphore(req.Key) + growthForSettings(nil, settings)); err != nil {
 		return nil, err
 	}
 
 	sem := s.add(req.Key, capacity, settings)
 	sem.rec.implicit = true
 	sem.rec.fromClients = !template.Capacity.Set
-	for i := range template.Groups {
-		s.overrideGroup(sem, &template.Groups[i])
-	}
 	return sem, nil
 }
 

@@ -41,7 +41,6 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 	s.sweep()
 
 	s.steps = s.budgets.requests
-	s.groupsLeft = s.budgets.templateGroups
 	for len(e.batches.rest) > 0 {
 		if err := s.applyBatch(&e.batches, &result); err != nil {
 			return Result{}, fmt.Errorf("fsm: entry: batch: %w", err)
@@ -114,9 +113,9 @@ func (s *State) applyRequest(r *reader) semaphore.Reply {
 	// The three frequent kinds are decoded into concrete types. Converting them to semaphore.Request would allocate.
 	switch kind := r.byte(); kind {
 	case kindAcquire:
-		req, templateID := r.acquire()
+		req, template := r.acquire()
 		if r.err == nil {
-			return s.acquire(&req, templateID)
+			return s.acquire(&req, template)
 		}
 	case kindRelease:
 		req := r.release()
@@ -177,8 +176,6 @@ func (s *State) execute(request semaphore.Request) semaphore.Reply {
 		return s.resume(&req)
 	case RestoreChunk:
 		return s.restoreChunk(&req)
-	case StoreTemplates:
-		return s.storeTemplates(&req)
 	case Noop:
 		return semaphore.Reply{}
 	default:

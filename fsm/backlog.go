@@ -1,7 +1,5 @@
 package fsm
 
-import "github.com/semserver/semserver/semaphore"
-
 // One request or one moment can set off any amount of work: a Resize lets 100,000 waiters through, or as many leases
 // expire together. So each entry has a budget of steps, and leaves the rest to the following entries. A step takes a
 // few microseconds: it processes a deadline, grants or rejects a waiter, or looks at itemsPerStep waiters or ranges of
@@ -30,15 +28,13 @@ type budgets struct {
 	// eachRequest is what a request gets after the others have used that up. It is enough for the usual work, so a busy
 	// semaphore does not cause a backlog in quiet ones.
 	eachRequest int
-	// templateGroups is the number of groups that large templates may add to new semaphores. See spendOnGroups.
-	templateGroups int
 }
 
 // stepsPerEntry keeps an entry within about 10 ms for each budget that it uses up.
 const stepsPerEntry = 2048
 
 func defaultBudgets() budgets {
-	return budgets{sweep: stepsPerEntry, requests: stepsPerEntry, eachRequest: 8, templateGroups: 16 * semaphore.MaxTemplateGroups}
+	return budgets{sweep: stepsPerEntry, requests: stepsPerEntry, eachRequest: 8}
 }
 
 // sweep works on the backlog. Each part has its own budget, so that none can starve another.

@@ -30,7 +30,7 @@
 // can return to its position for a few seconds (absent.go). If its node is lost, the waiter is disconnected: it
 // stays in the queue for a grace period, because its client may still be there (lostnode.go).
 //
-// An Acquire that creates a semaphore applies a template, which its node has stored in its session (template.go).
+// An Acquire that creates a semaphore applies the template that it carries (template.go).
 //
 // The size of the state is limited by a quota. A request that would exceed it is rejected (memory.go).
 //

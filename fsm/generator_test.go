@@ -16,9 +16,8 @@ type generator struct {
 	version   int
 	intN      func(n int) int // returns 0 to n-1
 	clock     Time
-	processes [2]uint64             // the current process of nodes n0 and n1
-	acquires  []Resume              // the most recent ones, with their tickets
-	templates []*semaphore.Template // those that were drawn last, for any process
+	processes [2]uint64 // the current process of nodes n0 and n1
+	acquires  []Resume  // the most recent ones, with their tickets
 }
 
 func newGenerator(version int, intN func(int) int) *generator {
@@ -260,28 +259,11 @@ func (g *generator) acquire() semaphore.Acquire {
 	if g.chance(60) {
 		q.Create, q.Capacity = true, int64(g.n(1, 6))
 	}
-	if len(g.templates) > 0 && g.chance(40) {
-		q.Template = pick(g, g.templates...)
+	if g.chance(20) {
+		q.Template = &semaphore.Template{Capacity: g.optionalInt(0, 1, 3), Settings: g.settings()}
 	}
 	if g.chance(40) {
 		q.Group, q.Priority, q.MaxWaiters = pick(g, groupNames[:3]...), g.priority(), int64(g.n(0, 2))
-	}
-	return q
-}
-
-// storeTemplates draws a new template, and stores it with the previous ones.
-func (g *generator) storeTemplates() StoreTemplates {
-	template := &semaphore.Template{ID: uint64(g.clock) + 1, Capacity: g.optionalInt(0, 1, 3), Settings: g.settings()}
-	for range g.n(0, 2) {
-		template.Groups = append(template.Groups, g.setGroup(""))
-	}
-	if len(g.templates) == 0 || template.ID != g.templates[len(g.templates)-1].ID {
-		g.templates = append(g.templates[max(0, len(g.templates)-1):], template)
-	}
-
-	q := StoreTemplates{Clear: g.chance(30)}
-	for _, t := range g.templates {
-		q.Templates = append(q.Templates, *t)
 	}
 	return q
 }
@@ -294,9 +276,6 @@ func (g *generator) request() semaphore.Request {
 	}
 	if g.chance(30) {
 		return g.positionRequest(earlier)
-	}
-	if g.chance(6) {
-		return g.storeTemplates()
 	}
 	if g.chance(8) {
 		return pick[semaphore.Request](g, g.setGroup(g.key()), semaphore.Groups{Key: g.key(), Count: 100}, g.pause(g.key()))

@@ -119,8 +119,7 @@ func (s *State) resume(req *Resume) semaphore.Reply {
 		return reject(semaphore.Uncertain(req.Holder))
 	}
 	s.ticket = req.Ticket
-	const noTemplate = 0 // the semaphore exists
-	return s.acquire(&req.Acquire, noTemplate)
+	return s.acquire(&req.Acquire, noTemplate) // the semaphore exists
 }
 
 // Lookup returns the outcome of an Acquire by its ticket. A node needs it after installing a snapshot, because it then

@@ -99,18 +99,6 @@ func growthForSettings(sem *semState, settings semaphore.Settings) int64 {
 	return growthForScheduler(sem)
 }
 
-// growthForTemplate returns the most that the settings and groups of a template add to a new semaphore.
-func growthForTemplate(settings semaphore.Settings, groups []semaphore.SetGroup) int64 {
-	if len(groups) == 0 {
-		return growthForSettings(nil, settings)
-	}
-	growth := int64(schedulerBytes)
-	for i := range groups {
-		growth += sizeOfGroup(groups[i].Group)
-	}
-	return growth
-}
-
 // growthForGroup returns the bytes that sem needs to have a group.
 func growthForGroup(sem *semState, name string) int64 {
 	if name == "" {

@@ -23,8 +23,6 @@ func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 		return m.acquire(t, s, q)
 	case Resume:
 		return m.resume(s, q)
-	case StoreTemplates:
-		return m.storeTemplates(t.Process, q)
 	case Noop:
 		return semaphore.Reply{}
 	case semaphore.Create:
@@ -194,30 +192,11 @@ func (m *model) resume(s *modelSem, q Resume) semaphore.Reply {
 	return code(semaphore.CodeUncertain)
 }
 
-func (m *model) storeTemplates(process uint64, q StoreTemplates) semaphore.Reply {
-	for _, t := range q.Templates {
-		if t.Settings.MaxLease.Set && t.Settings.Lease.Value > t.Settings.MaxLease.Value {
-			return code(semaphore.CodeInvalid)
-		}
-	}
-	if m.templates == nil {
-		m.templates = map[uint64][]semaphore.Template{}
-	}
-	if q.Clear {
-		delete(m.templates, process)
-	}
-	m.templates[process] = append(m.templates[process], q.Templates...)
-	return semaphore.Reply{}
-}
-
-// firstUse is like a Create, a SetGroup for each group and the Acquire, but all or nothing.
+// firstUse is like a Create and the Acquire, but all or nothing.
 func (m *model) firstUse(t semaphore.Ticket, q semaphore.Acquire) semaphore.Reply {
 	var template semaphore.Template
 	if q.Template != nil {
 		template = *q.Template
-		if !slices.ContainsFunc(m.templates[t.Process], func(stored semaphore.Template) bool { return stored.ID == template.ID }) {
-			return code(semaphore.CodeInvalid)
-		}
 	}
 	capacity := q.Capacity
 	if template.Capacity.Set {
@@ -225,16 +204,13 @@ func (m *model) firstUse(t semaphore.Ticket, q semaphore.Acquire) semaphore.Repl
 	}
 	set := merge(semaphore.Settings{Idle: semaphore.Some(m.limits.DefaultIdle)}, template.Settings)
 	bytes := semaphoreBytes + len(q.Key)
-	if needsScheduler(set) || len(template.Groups) > 0 {
+	if needsScheduler(set) {
 		bytes += schedulerBytes
-	}
-	for _, g := range template.Groups {
-		if g.Group != "" {
-			bytes += groupBytes + len(g.Group)
-		}
 	}
 
 	switch {
+	case set.MaxLease.Set && set.Lease.Value > set.MaxLease.Value:
+		return code(semaphore.CodeInvalid)
 	case !q.Create && !template.Capacity.Set:
 		return code(semaphore.CodeNoSem)
 	case capacity > 0 && q.Permits > capacity:
@@ -246,9 +222,6 @@ func (m *model) firstUse(t semaphore.Ticket, q semaphore.Acquire) semaphore.Repl
 	}
 
 	s := m.add(q.Key, capacity, set)
-	for _, g := range template.Groups {
-		m.setGroup(s, g)
-	}
 	s.implicit, s.fromClients = true, !template.Capacity.Set
 	reply := m.acquire(t, s, q)
 	if reply.Err != nil {

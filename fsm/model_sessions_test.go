@@ -12,7 +12,6 @@ func (m *model) connect(node string, process uint64) (replaced []uint64) {
 		replaced = append(replaced, old.Process)
 	}
 	m.sessions[node] = &Session{node, process, 1}
-	delete(m.templates, process)
 	return replaced
 }
 

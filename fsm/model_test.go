@@ -11,9 +11,8 @@ import (
 // model is the reference implementation of State. It uses linear searches, has no sweep limit, and shares only
 // the arithmetic of buckets and virtual times with State. Times are in microseconds.
 type model struct {
-	sessions             map[string]*Session             // by node
-	templates            map[uint64][]semaphore.Template // by process
-	member               map[string]bool                 // false for a removed node
+	sessions             map[string]*Session // by node
+	member               map[string]bool     // false for a removed node
 	now, lastToken, wall int64
 	lastID               int
 	lastRevision         int64

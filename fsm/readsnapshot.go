@@ -188,11 +188,6 @@ func (in *snapshotReader) readHeader() (*snapshotHeader, error) {
 			return nil, errors.New("sessions out of order")
 		}
 	}
-	for _, open := range h.sessions {
-		if err := checkTemplates(open.templates); err != nil {
-			return nil, fmt.Errorf("template: %w", err)
-		}
-	}
 	for _, l := range h.losses {
 		if l.serial > h.lastLoss || l.at < 0 || l.at > h.now || l.graceEnd < l.at {
 			return nil, errors.New("invalid loss")

@@ -30,12 +30,7 @@ func (r Revoke) Semaphore() string { return r.Key }
 // Semaphore returns "".
 func (Noop) Semaphore() string { return "" }
 
-// Semaphore returns "".
-func (StoreTemplates) Semaphore() string { return "" }
-
 // AppendRequest appends the encoding of a request. It panics for an unknown type.
-//
-// Of an Acquire's template, it encodes only the ID. See [SentTemplates].
 func AppendRequest(dst []byte, request semaphore.Request) []byte {
 	switch r := request.(type) {
 	case semaphore.Acquire:
@@ -80,17 +75,12 @@ func appendAcquire(dst []byte, req *semaphore.Acquire) []byte {
 	dst = appendDuration(dst, req.Priority)
 	dst = binary.AppendVarint(dst, req.MaxWaiters)
 	dst = binary.AppendVarint(dst, req.Cost)
-
-	templateID := uint64(0)
-	if req.Template != nil {
-		templateID = req.Template.ID
-	}
-	return binary.AppendUvarint(dst, templateID)
+	return appendTemplate(dst, req.Template)
 }
 
-// acquire returns a request without its Template, and the ID of that template or 0.
-func (r *reader) acquire() (req semaphore.Acquire, templateID uint64) {
-	req = semaphore.Acquire{
+// acquire returns a request without its Template, which stays packed.
+func (r *reader) acquire() (semaphore.Acquire, packedTemplate) {
+	req := semaphore.Acquire{
 		Key:             r.text(),
 		Holder:          r.text(),
 		GeneratedHolder: r.bool(),
@@ -107,7 +97,7 @@ func (r *reader) acquire() (req semaphore.Acquire, templateID uint64) {
 		MaxWaiters:      r.svar(),
 		Cost:            r.svar(),
 	}
-	return req, r.uvar()
+	return req, packedTemplate(r.text())
 }
 
 func appendRelease(dst []byte, req *semaphore.Release) []byte {

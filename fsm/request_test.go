@@ -46,9 +46,7 @@ func everyRequest() []semaphore.Request {
 		semaphore.SetGroup{Key: "m", Group: "g", Reset: true, Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
 		semaphore.Groups{Key: "m", Cursor: 1, Count: 13},
 		semaphore.Pause{Key: "m", Duration: time.Second},
-		StoreTemplates{Clear: true, Templates: []semaphore.Template{
-			{ID: 1<<64 - 1, Capacity: semaphore.SomeInt(0), Settings: all, Groups: []semaphore.SetGroup{{Group: "g", Weight: semaphore.SomeInt(2)}}},
-		}},
+		firstUse("t", &semaphore.Template{Capacity: semaphore.SomeInt(0), Settings: semaphore.Settings{Rate: semaphore.NewRate(6, time.Second, 7)}}),
 		Resume{acquire("h", 1, 0, time.Minute), semaphore.Ticket{Process: 1, Number: 2}},
 	}
 }
@@ -58,9 +56,13 @@ func decodeOne(data string) (semaphore.Request, error) {
 	var q semaphore.Request
 	switch kind := r.byte(); kind {
 	case kindAcquire:
-		acquire, templateID := r.acquire()
-		if templateID != 0 {
-			acquire.Template = &semaphore.Template{ID: templateID}
+		acquire, packed := r.acquire()
+		if packed != noTemplate {
+			template, err := packed.unpack()
+			if err != nil {
+				return nil, err
+			}
+			acquire.Template = &template
 		}
 		q = acquire
 	case kindRelease:
@@ -107,7 +109,7 @@ func TestHandWrittenEncodingsHaveEveryField(t *testing.T) {
 			case reflect.Bool:
 				value.SetBool(true)
 			case reflect.Pointer:
-				value.Set(reflect.ValueOf(&semaphore.Template{ID: 1}))
+				value.Set(reflect.ValueOf(&semaphore.Template{}))
 			case reflect.Struct:
 				value.Set(reflect.ValueOf(semaphore.SomeInt(1)))
 			default:

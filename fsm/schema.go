@@ -64,26 +64,25 @@ type batchMessage struct {
 
 // requestMessage is any request but Acquire, Release and Renew. Exactly one field is set.
 type requestMessage struct {
-	Create         *semaphore.Create    `msg:"1"`
-	Resize         *semaphore.Resize    `msg:"2"`
-	Delete         *semaphore.Delete    `msg:"3"`
-	Reconcile      *semaphore.Reconcile `msg:"4"`
-	SetGroup       *semaphore.SetGroup  `msg:"5"`
-	Pause          *semaphore.Pause     `msg:"6"`
-	Cancel         *semaphore.Cancel    `msg:"7"`
-	Check          *semaphore.Check     `msg:"8"`
-	Position       *semaphore.Position  `msg:"9"`
-	Inspect        *semaphore.Inspect   `msg:"10"`
-	Holders        *semaphore.Holders   `msg:"11"`
-	Waiters        *semaphore.Waiters   `msg:"12"`
-	Groups         *semaphore.Groups    `msg:"13"`
-	Scan           *semaphore.Scan      `msg:"14"`
-	CancelWait     *CancelWait          `msg:"15"`
-	Revoke         *Revoke              `msg:"16"`
-	Resume         *Resume              `msg:"17"`
-	Noop           *Noop                `msg:"18"`
-	RestoreChunk   *RestoreChunk        `msg:"20"`
-	StoreTemplates *StoreTemplates      `msg:"19"`
+	Create       *semaphore.Create    `msg:"1"`
+	Resize       *semaphore.Resize    `msg:"2"`
+	Delete       *semaphore.Delete    `msg:"3"`
+	Reconcile    *semaphore.Reconcile `msg:"4"`
+	SetGroup     *semaphore.SetGroup  `msg:"5"`
+	Pause        *semaphore.Pause     `msg:"6"`
+	Cancel       *semaphore.Cancel    `msg:"7"`
+	Check        *semaphore.Check     `msg:"8"`
+	Position     *semaphore.Position  `msg:"9"`
+	Inspect      *semaphore.Inspect   `msg:"10"`
+	Holders      *semaphore.Holders   `msg:"11"`
+	Waiters      *semaphore.Waiters   `msg:"12"`
+	Groups       *semaphore.Groups    `msg:"13"`
+	Scan         *semaphore.Scan      `msg:"14"`
+	CancelWait   *CancelWait          `msg:"15"`
+	Revoke       *Revoke              `msg:"16"`
+	Resume       *Resume              `msg:"17"`
+	Noop         *Noop                `msg:"18"`
+	RestoreChunk *RestoreChunk        `msg:"19"`
 }
 
 // CancelWait is like semaphore.Cancel, but removes the holder's waiter only if it has the given ticket. So it cannot
@@ -131,13 +130,6 @@ type RestoreChunk struct {
 	ID    string `msg:"1"` // chosen by the client; the same for all chunks of one restore
 	Chunk string `msg:"2"` // see package backupfile
 	Force bool   `msg:"3"` // restore even if permits are held
-}
-
-// StoreTemplates adds templates to the session of its process, so that later Acquires can name them by their IDs. The
-// reply is nil. See template.go.
-type StoreTemplates struct {
-	Clear     bool                 `msg:"1"` // first remove the templates that the session has
-	Templates []semaphore.Template `msg:"2"`
 }
 
 // replyMessage is an error, or a reply that has no hand-written encoding in reply.go. Exactly one field is set.
@@ -257,9 +249,6 @@ type Session struct {
 type session struct {
 	Session `msg:",flatten"`
 	grace   time.Duration `msg:"4"` // the grace period that its waiters get if the node is removed
-	// templates are those that the process has stored. The slice must not be modified, because snapshots share it.
-	// Invariant: checkTemplates accepts them.
-	templates []semaphore.Template `msg:"5"`
 }
 
 // semaphoreHeader starts a semaphore in a snapshot. Its last four fields count the items that follow it. The items come

@@ -236,10 +236,7 @@ func packRequestMessage(b []byte, v *requestMessage) []byte {
 		b = packNoop(m.key(b, "\xa218"), v.Noop)
 	}
 	if v.RestoreChunk != nil {
-		b = packRestoreChunk(m.key(b, "\xa220"), v.RestoreChunk)
-	}
-	if v.StoreTemplates != nil {
-		b = packStoreTemplates(m.key(b, "\xa219"), v.StoreTemplates)
+		b = packRestoreChunk(m.key(b, "\xa219"), v.RestoreChunk)
 	}
 	return m.end(b)
 }
@@ -283,10 +280,8 @@ func unpackRequestMessage(u *unpacker) (v requestMessage) {
 			v.Resume = new(unpackResume(u))
 		case "18":
 			v.Noop = new(unpackNoop(u))
-		case "20":
-			v.RestoreChunk = new(unpackRestoreChunk(u))
 		case "19":
-			v.StoreTemplates = new(unpackStoreTemplates(u))
+			v.RestoreChunk = new(unpackRestoreChunk(u))
 		default:
 			u.unknown(key)
 		}
@@ -1626,29 +1621,6 @@ func unpackRestoreChunk(u *unpacker) (v RestoreChunk) {
 	return v
 }
 
-func packStoreTemplates(b []byte, v *StoreTemplates) []byte {
-	b, m := beginMap(b)
-	if v.Clear {
-		b = msgp.AppendBool(m.key(b, "\xa11"), v.Clear)
-	}
-	b = packSemaphoreTemplateSlice(m.key(b, "\xa12"), v.Templates)
-	return m.end(b)
-}
-
-func unpackStoreTemplates(u *unpacker) (v StoreTemplates) {
-	for range u.mapLen() {
-		switch key := u.key(); key {
-		case "1":
-			v.Clear = u.bool()
-		case "2":
-			v.Templates = unpackSemaphoreTemplateSlice(u)
-		default:
-			u.unknown(key)
-		}
-	}
-	return v
-}
-
 func packSemaphoreError(b []byte, v *semaphore.Error) []byte {
 	b, m := beginMap(b)
 	if v.Code != "" {
@@ -2529,22 +2501,6 @@ func unpackSemaphoreAcquire(u *unpacker) (v semaphore.Acquire) {
 	return v
 }
 
-func packSemaphoreTemplateSlice(b []byte, v []semaphore.Template) []byte {
-	b = msgp.AppendArrayHeader(b, uint32(len(v)))
-	for i := range v {
-		b = packSemaphoreTemplate(b, &v[i])
-	}
-	return b
-}
-
-func unpackSemaphoreTemplateSlice(u *unpacker) []semaphore.Template {
-	v := makeSlice[semaphore.Template](u.arrayLen())
-	for i := range v {
-		v[i] = unpackSemaphoreTemplate(u)
-	}
-	return v
-}
-
 func packSemaphoreOptionalDuration(b []byte, v *semaphore.OptionalDuration) []byte {
 	b, m := beginMap(b)
 	if v.Set {
@@ -2718,7 +2674,6 @@ func packSession(b []byte, v *session) []byte {
 	if v.grace != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa14"), int64(v.grace))
 	}
-	b = packSemaphoreTemplateSlice(m.key(b, "\xa15"), v.templates)
 	return m.end(b)
 }
 
@@ -2733,8 +2688,6 @@ func unpackSession(u *unpacker) (v session) {
 			v.Session.Next = u.uint64()
 		case "4":
 			v.grace = time.Duration(u.int64())
-		case "5":
-			v.templates = unpackSemaphoreTemplateSlice(u)
 		default:
 			u.unknown(key)
 		}
@@ -2819,39 +2772,6 @@ func unpackBucket(u *unpacker) (v bucket) {
 			v.limit = unpackSemaphoreOptionalRate(u)
 		case "2":
 			v.full = u.int64()
-		default:
-			u.unknown(key)
-		}
-	}
-	return v
-}
-
-func packSemaphoreTemplate(b []byte, v *semaphore.Template) []byte {
-	b, m := beginMap(b)
-	if v.ID != 0 {
-		b = msgp.AppendUint64(m.key(b, "\xa2ID"), v.ID)
-	}
-	if v.Capacity != (semaphore.OptionalInt{}) {
-		b = packSemaphoreOptionalInt(m.key(b, "\xa8Capacity"), &v.Capacity)
-	}
-	if v.Settings != (semaphore.Settings{}) {
-		b = packSemaphoreSettings(m.key(b, "\xa8Settings"), &v.Settings)
-	}
-	b = packSemaphoreSetGroupSlice(m.key(b, "\xa6Groups"), v.Groups)
-	return m.end(b)
-}
-
-func unpackSemaphoreTemplate(u *unpacker) (v semaphore.Template) {
-	for range u.mapLen() {
-		switch key := u.key(); key {
-		case "ID":
-			v.ID = u.uint64()
-		case "Capacity":
-			v.Capacity = unpackSemaphoreOptionalInt(u)
-		case "Settings":
-			v.Settings = unpackSemaphoreSettings(u)
-		case "Groups":
-			v.Groups = unpackSemaphoreSetGroupSlice(u)
 		default:
 			u.unknown(key)
 		}
@@ -3058,22 +2978,6 @@ func unpackSemaphoreGroupRow(u *unpacker) (v semaphore.GroupRow) {
 		default:
 			u.unknown(key)
 		}
-	}
-	return v
-}
-
-func packSemaphoreSetGroupSlice(b []byte, v []semaphore.SetGroup) []byte {
-	b = msgp.AppendArrayHeader(b, uint32(len(v)))
-	for i := range v {
-		b = packSemaphoreSetGroup(b, &v[i])
-	}
-	return b
-}
-
-func unpackSemaphoreSetGroupSlice(u *unpacker) []semaphore.SetGroup {
-	v := makeSlice[semaphore.SetGroup](u.arrayLen())
-	for i := range v {
-		v[i] = unpackSemaphoreSetGroup(u)
 	}
 	return v
 }

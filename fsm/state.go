@@ -45,7 +45,6 @@ type State struct {
 
 	wall        int64                     // the entry's wall clock, in Unix microseconds
 	steps       int                       // what is left of the current budget; a costly step can make it negative
-	groupsLeft  int                       // what is left of budgets.templateGroups
 	wanted      func(process uint64) bool // the argument of Apply
 	events      []Event                   // for Result.Events
 	expired     []semaphore.Expiry        // for Result.Expired

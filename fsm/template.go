@@ -1,114 +1,94 @@
 package fsm
 
 import (
-	"iter"
-	"slices"
+	"encoding/binary"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// A template can have a thousand groups, and only the rare Acquire that creates a semaphore needs it. But a node cannot
-// know which Acquire that will be. So it sends each template once, in a StoreTemplates request, and an Acquire carries
-// only the template's ID. The idea is that of the dynamic table in HTTP/2's header compression.
+// packedTemplate is the encoding of an Acquire's template. A node cannot know which Acquire will create its semaphore,
+// so each one carries the template. Only the one that creates the semaphore unpacks it.
 //
-// The templates are stored in the node's session. A session executes its requests in order and exactly once, whatever
-// happens to the leader, so a template is always there before the first Acquire that names it. The templates go away
-// with the session, and the templates of other nodes play no part.
-//
-// Like the rest of a session, they do not count toward Limits.MaxMemory. No client can add to them.
+// It lists the fields in the order of templateFields. Each is a bool that says whether it is set, and if so its values
+// as svars. A template with a capacity and a rate takes about 25 bytes.
+type packedTemplate string
 
-// maxSentItems is the number of templates and groups at which a node clears its session, to drop the templates of its
-// earlier configurations. It has room for two whole configurations, so it is reached only after several reloads.
-const maxSentItems = 2 * (semaphore.MaxTemplates + semaphore.MaxTemplateGroupsAll)
+const noTemplate packedTemplate = ""
 
-// smallTemplate is the number of groups up to which a template needs no budget. See budgets.templateGroups.
-const smallTemplate = 8
-
-var (
-	errUnknownTemplate = semaphore.Errorf(semaphore.CodeInvalid, "the cluster does not have this node's template; restart the node")
-	errTooManyGroups   = semaphore.Errorf(semaphore.CodeBusy, "too many semaphores with many groups are being created at once; retry")
-)
-
-// SentTemplates is a node's record of the templates in its session. The zero value is that of a new session. It is not
-// safe for concurrent use.
-type SentTemplates struct {
-	ids   map[uint64]bool
-	items int // the templates in ids, plus their groups
+// templateFields returns all fields of t by their type.
+func templateFields(t *semaphore.Template) ([3]*semaphore.OptionalInt, [5]*semaphore.OptionalDuration, [4]*semaphore.OptionalRate) {
+	s := &t.Settings
+	return [...]*semaphore.OptionalInt{&t.Capacity, &s.GroupLimit, &s.MaxWaiters},
+		[...]*semaphore.OptionalDuration{&s.Lease, &s.MaxLease, &s.MaxHold, &s.Quarantine, &s.Idle},
+		[...]*semaphore.OptionalRate{&s.Rate, &s.Budget, &s.GroupRate, &s.GroupBudget}
 }
 
-// Prepare returns the request that must precede the given ones in the session, if they need one. The caller must then
-// send it.
-func (sent *SentTemplates) Prepare(requests iter.Seq[semaphore.Request]) (store StoreTemplates, needed bool) {
-	if sent.items > maxSentItems {
-		*sent = SentTemplates{}
-		store.Clear = true
+// appendTemplate appends the packedTemplate of t as a text. t may be nil.
+func appendTemplate(dst []byte, t *semaphore.Template) []byte {
+	if t == nil {
+		return appendText(dst, string(noTemplate))
 	}
 
-	for request := range requests {
-		acquire, ok := request.(semaphore.Acquire)
-		if !ok || acquire.Template == nil || sent.ids[acquire.Template.ID] {
-			continue
-		}
-		sent.add(acquire.Template)
-		store.Templates = append(store.Templates, *acquire.Template)
-	}
-	return store, store.Clear || len(store.Templates) > 0
-}
-
-func (sent *SentTemplates) add(t *semaphore.Template) {
-	if sent.ids == nil {
-		sent.ids = make(map[uint64]bool)
-	}
-	sent.ids[t.ID] = true
-	sent.items += 1 + len(t.Groups)
-}
-
-// storeTemplates adds templates to the session of the current request.
-func (s *State) storeTemplates(req *StoreTemplates) semaphore.Reply {
-	if err := checkTemplates(req.Templates); err != nil {
-		return reject(err)
-	}
-	sender := s.findSession(s.ticket.Process)
-	if req.Clear {
-		sender.templates = nil
-	}
-	sender.templates = slices.Concat(sender.templates, req.Templates) // a new slice, because snapshots share the old one
-	return semaphore.Reply{}
-}
-
-func checkTemplates(templates []semaphore.Template) *semaphore.Error {
-	for i := range templates {
-		if err := templates[i].Check(); err != nil {
-			return err
+	packed := make([]byte, 0, 128) // stays on the stack
+	numbers, durations, rates := templateFields(t)
+	for _, n := range numbers {
+		packed = appendBool(packed, n.Set)
+		if n.Set {
+			packed = binary.AppendVarint(packed, n.Value)
 		}
 	}
-	return nil
-}
-
-// findTemplate returns a template from the session of the current request, or nil. The ID 0 stands for an empty one.
-func (s *State) findTemplate(id uint64) *semaphore.Template {
-	if id == 0 {
-		return new(semaphore.Template)
-	}
-	templates := s.findSession(s.ticket.Process).templates
-	for i := range templates {
-		if templates[i].ID == id {
-			return &templates[i]
+	for _, d := range durations {
+		packed = appendBool(packed, d.Set)
+		if d.Set {
+			packed = appendDuration(packed, d.Value)
 		}
 	}
-	return nil
+	for _, rate := range rates {
+		packed = appendBool(packed, rate.Set)
+		if rate.Set {
+			packed = binary.AppendVarint(packed, rate.Amount)
+			packed = appendDuration(packed, rate.Period)
+			packed = binary.AppendVarint(packed, rate.Burst)
+		}
+	}
+
+	dst = binary.AppendUvarint(dst, uint64(len(packed)))
+	return append(dst, packed...)
 }
 
-// spendOnGroups takes the groups of a new semaphore from the entry's budget. It rejects the request if they exceed it.
-//
-// This work cannot be left to the backlog, because the semaphore must not grant anything before it has all its groups.
-func (s *State) spendOnGroups(groups int) *semaphore.Error {
-	if groups <= smallTemplate {
-		return nil
+// unpack returns the template, which is empty for noTemplate. CheckBatch does not look into templates, so a malformed
+// or invalid one is an error of its request, and not of the entry.
+func (p packedTemplate) unpack() (semaphore.Template, *semaphore.Error) {
+	var t semaphore.Template
+	if p == noTemplate {
+		return t, nil
 	}
-	if groups > s.groupsLeft {
-		return errTooManyGroups
+
+	r := reader{rest: string(p)}
+	numbers, durations, rates := templateFields(&t)
+	for _, n := range numbers {
+		n.Set = r.bool()
+		if n.Set {
+			n.Value = r.svar()
+		}
 	}
-	s.groupsLeft -= groups
-	return nil
+	for _, d := range durations {
+		d.Set = r.bool()
+		if d.Set {
+			d.Value = r.duration()
+		}
+	}
+	for _, rate := range rates {
+		rate.Set = r.bool()
+		if rate.Set {
+			rate.Amount = r.svar()
+			rate.Period = r.duration()
+			rate.Burst = r.svar()
+		}
+	}
+
+	if err := r.end(); err != nil {
+		return t, semaphore.Errorf(semaphore.CodeInvalid, "malformed template: %v", err)
+	}
+	return t, t.Check()
 }

@@ -73,7 +73,7 @@ func TestSilentRedisDoesNotHoldUpALoneCaller(t *testing.T) {
 
 func TestLimitsApplyAcrossSemaphores(t *testing.T) {
 	e := open(t, redisd.Run(t).URL(), func(c *Config) { c.Limits.MaxWaitersAll, c.Limits.MaxSemaphores = 1, 2 })
-	paused := semaphore.NewTemplate(semaphore.SomeInt(0), semaphore.Settings{}, nil)
+	paused := &semaphore.Template{Capacity: semaphore.SomeInt(0)}
 	wait := func(key string) semaphore.Reply {
 		return one(e, semaphore.Acquire{Key: key, Holder: "x", Permits: 1, Wait: time.Hour, Template: paused})
 	}

@@ -15,8 +15,8 @@ func checkSupported(request semaphore.Request) error {
 		if r.Group != "" {
 			return errNeedsClusterMode("GROUP")
 		}
-		if r.Template != nil && usesGroups(r.Template) {
-			return errNeedsClusterMode("a template with groups")
+		if r.Template != nil {
+			return checkSettings(r.Template.Settings)
 		}
 	case semaphore.Create:
 		return checkSettings(r.Settings)
@@ -68,15 +68,11 @@ func CheckRequest(request semaphore.Request) error {
 
 // CheckTemplate returns an error if Redis mode cannot create semaphores from a template.
 func CheckTemplate(t *semaphore.Template) error {
-	if usesGroups(t) {
-		return errors.New("groups, group-limit, group-rate and group-budget are only available in cluster mode; this server runs with --redis")
+	if checkSettings(t.Settings) != nil {
+		return errors.New("group-limit, group-rate and group-budget are only available in cluster mode; this server runs with --redis")
 	}
 	if t.Capacity.Value > script.MaxCapacity {
 		return fmt.Errorf("the capacity can be at most %d in Redis mode, not %d", script.MaxCapacity, t.Capacity.Value)
 	}
 	return nil
-}
-
-func usesGroups(t *semaphore.Template) bool {
-	return len(t.Groups) > 0 || checkSettings(t.Settings) != nil
 }

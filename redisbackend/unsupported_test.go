@@ -19,7 +19,7 @@ func TestGroupsAreRejectedAndChangeNothing(t *testing.T) {
 		request semaphore.Request
 	}{
 		{"GROUP", semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Group: "g"}},
-		{"a template with groups", semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Template: &semaphore.Template{Settings: groupLimit}}},
+		{"GROUPLIMIT", semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Template: &semaphore.Template{Settings: groupLimit}}},
 		{"GROUP", semaphore.Pause{Key: "k", Duration: time.Hour, HasGroup: true}},
 		{"GROUPLIMIT", semaphore.Create{Key: "other", Settings: groupLimit}},
 		{"GROUPLIMIT", semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2), Settings: groupLimit}},

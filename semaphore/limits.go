@@ -34,10 +34,6 @@ const (
 	MaxPeriod = 31 * 24 * time.Hour
 	// MaxTemplates is the number of templates that a server can have.
 	MaxTemplates = 1000
-	// MaxTemplateGroups is the number of groups that one template can have. It bounds the time to create a semaphore.
-	MaxTemplateGroups = 1000
-	// MaxTemplateGroupsAll is the number of groups that all templates of a server can have together.
-	MaxTemplateGroupsAll = 10_000
 	// MaxCount is the largest page size of a listing. A larger COUNT is capped.
 	MaxCount = 1000
 	// MaxBatch is the maximum number of requests in one call of Backend.Do.

@@ -154,6 +154,23 @@ type SetGroup struct {
 	IfRevision int64 // as in Resize
 }
 
+// CheckRanges returns an error for the first value that is negative or too large.
+func (r SetGroup) CheckRanges() *Error {
+	if !r.Limit.inRange() {
+		return OutOfRange("LIMIT")
+	}
+	if r.Weight.Set && (r.Weight.Value < 1 || r.Weight.Value > MaxWeight) {
+		return OutOfRange("WEIGHT")
+	}
+	if !r.Rate.inRange() {
+		return OutOfRange("RATE")
+	}
+	if !r.Budget.inRange() {
+		return OutOfRange("BUDGET")
+	}
+	return nil
+}
+
 // Pause stops all grants for Duration. Waiters stay in the queue. If a longer pause is in force, it continues. A
 // Duration of 0 ends the pause.
 type Pause struct {

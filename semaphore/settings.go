@@ -12,7 +12,8 @@ import (
 // the value 0 switches a setting off. In a reply, a setting that is off is unset.
 //
 // A field's name in capitals is its option in SEM.CREATE. The methods of Settings use reflection, and the encodings are
-// generated. So to carry a new setting of an existing type, add its field here and run "make generate".
+// generated. So to carry a new setting of an existing type, add its field here and in fsm/template.go, and run
+// "make generate".
 type Settings struct {
 	Lease      OptionalDuration // default lease
 	MaxLease   OptionalDuration // longest lease that a request can have

@@ -114,7 +114,7 @@ func handleExec(c *conn, _ []string) (any, error) {
 		call := &calls[i]
 		errs[i] = c.session.Prepare(call, args, c.mode())
 		if errs[i] != nil {
-			call.Request = nil // DoAtomic skips it
+			call.Request = nil // Do skips it
 			continue
 		}
 
@@ -125,7 +125,7 @@ func handleExec(c *conn, _ []string) (any, error) {
 	}
 
 	c.chargeBuffers()
-	replies := c.session.DoAtomic(calls)
+	replies := c.session.Do(calls)
 	c.batch.memory += memoryOfSlots(replies)
 	c.encodePages(calls, replies)
 

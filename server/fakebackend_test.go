@@ -20,7 +20,6 @@ type fakeBackend struct {
 	cutOff    bool     // Revoke has no effect
 	before    func()   // called before each Do, without the lock
 
-	usedGroups bool // this Do has created a semaphore with groups, so it rejects further ones
 }
 
 type fakeSem struct {
@@ -45,7 +44,6 @@ func (f *fakeBackend) Do(requests []semaphore.Request) []semaphore.Reply {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls = append(f.calls, slices.Clone(requests))
-	f.usedGroups = false
 	replies := make([]semaphore.Reply, len(requests))
 	for i, q := range requests {
 		replies[i].Value, replies[i].Err = f.execute(q)
@@ -74,12 +72,6 @@ func (f *fakeBackend) execute(q semaphore.Request) (any, error) {
 	case semaphore.Acquire:
 		if s == nil && !q.MayCreate() {
 			return nil, semaphore.ErrNoSemaphore
-		}
-		if s == nil && q.Template != nil && len(q.Template.Groups) > 0 {
-			if f.usedGroups {
-				return nil, semaphore.Errorf(semaphore.CodeBusy, "too many groups")
-			}
-			f.usedGroups = true
 		}
 		if s == nil {
 			s = &fakeSem{capacity: q.Capacity, holders: map[string]*semaphore.Grant{}}

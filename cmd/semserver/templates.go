@@ -24,22 +24,14 @@ func (c *config) loadTemplates(section *yaml.Node) error {
 			return entry.Errorf("min-token", "a template cannot have a min-token; set it with semctl apply")
 		}
 
-		template := templateOf(entry)
+		template := &semaphore.Template{Capacity: entry.Capacity, Settings: entry.Settings}
 		c.server.Templates = append(c.server.Templates, command.TemplateRule{Pattern: entry.Name, Template: template})
 
 		// A reload compares this text. The section's own text would hide a change in an anchor outside of it.
-		c.fromFile[semfile.Section] += fmt.Sprintf("%q %d ", entry.Name, template.ID)
+		c.fromFile[semfile.Section] += fmt.Sprintf("%q %v ", entry.Name, *template)
 	}
 	c.fileTemplates = entries
 	return nil
-}
-
-func templateOf(entry semfile.Entry) *semaphore.Template {
-	var groups []semaphore.SetGroup
-	for _, g := range entry.Groups {
-		groups = append(groups, g.Request(""))
-	}
-	return semaphore.NewTemplate(entry.Capacity, entry.Settings, groups)
 }
 
 // checkServer validates cfg together with the templates of c. A reload passes the cfg that the server is running with.

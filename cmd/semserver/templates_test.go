@@ -8,25 +8,20 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-func capacityRule(pattern string, capacity int64) command.TemplateRule {
-	return command.TemplateRule{Pattern: pattern, Template: semaphore.NewTemplate(semaphore.SomeInt(capacity), semaphore.Settings{}, nil)}
-}
-
 func TestTemplatesKeepTheOrderOfTheFile(t *testing.T) {
 	file := writeFile(t, `
 semaphores:
   - match: llm-*
     rate: 950/1m
-    groups:
-      - {name: acme, weight: 3}
   - {match: "*", capacity: 4}
 `)
 	c, _ := mustLoad(t, "--config="+file)
 
 	settings := semaphore.Settings{Rate: semaphore.NewRate(950, time.Minute, 0)}
-	groups := []semaphore.SetGroup{{Group: "acme", Reset: true, Weight: semaphore.SomeInt(3)}}
-	llm := command.TemplateRule{Pattern: "llm-*", Template: semaphore.NewTemplate(semaphore.OptionalInt{}, settings, groups)}
-	equal(t, "templates", c.server.Templates, []command.TemplateRule{llm, capacityRule("*", 4)})
+	equal(t, "templates", c.server.Templates, []command.TemplateRule{
+		{Pattern: "llm-*", Template: &semaphore.Template{Settings: settings}},
+		{Pattern: "*", Template: &semaphore.Template{Capacity: semaphore.SomeInt(4)}},
+	})
 }
 
 func TestInvalidTemplateNamesItsLine(t *testing.T) {
@@ -36,9 +31,8 @@ func TestInvalidTemplateNamesItsLine(t *testing.T) {
 		{"line 3: a template cannot have a min-token", "", "{match: b, min-token: 5}"},
 		{`line 3: template "b": lease 2m0s is longer than --max-lease 1m0s`, "--max-lease=1m", "{match: b, lease: 2m}"},
 		{`line 3: template "ab": it would never apply, because "a*" comes first`, "", "{match: ab}"},
-		{`line 3: template "b": groups, group-limit, group-rate and group-budget are only available in cluster mode`, redis, "{match: b, groups: [{name: g}]}"},
-		{`line 3: template "b": groups, group-limit`, redis, "{match: b, group-limit: 1}"},
-		{`line 3: template "b": groups, group-limit`, redis, "{match: b, group-budget: 1/1m}"},
+		{`line 3: template "b": group-limit, group-rate and group-budget are only available in cluster mode`, redis, "{match: b, group-limit: 1}"},
+		{`line 3: template "b": group-limit`, redis, "{match: b, group-budget: 1/1m}"},
 		{`line 3: template "b": the capacity can be at most 100000`, redis, "{match: b, capacity: 100001}"},
 	} {
 		wantError(t, tt.want, tt.flags+" --config="+writeFile(t, "semaphores:\n- match: a*\n- "+tt.entry))

@@ -33,26 +33,21 @@ func (e *TemplateError) Unwrap() error { return e.Err }
 
 // CheckTemplates returns a *TemplateError for the first invalid rule.
 func (b Bounds) CheckTemplates(rules []TemplateRule) error {
-	groups := 0
 	for i, rule := range rules {
-		groups += len(rule.Template.Groups)
-		if err := b.checkTemplate(rule, rules[:i], groups); err != nil {
+		if err := b.checkTemplate(rule, rules[:i]); err != nil {
 			return &TemplateError{Index: i, Pattern: rule.Pattern, Err: err}
 		}
 	}
 	return nil
 }
 
-// checkTemplate checks a rule, given the rules before it. groups counts the groups of those rules and of this one.
-func (b Bounds) checkTemplate(rule TemplateRule, earlier []TemplateRule, groups int) error {
+// checkTemplate checks a rule, given the rules before it.
+func (b Bounds) checkTemplate(rule TemplateRule, earlier []TemplateRule) error {
 	if len(earlier) == semaphore.MaxTemplates {
 		return fmt.Errorf("a server can have at most %d templates", semaphore.MaxTemplates)
 	}
 	if err := rule.Template.Check(); err != nil {
 		return errors.New(err.Message)
-	}
-	if groups > semaphore.MaxTemplateGroupsAll {
-		return fmt.Errorf("all templates together can have at most %d groups", semaphore.MaxTemplateGroupsAll)
 	}
 	if lease := rule.Template.Settings.Lease.Value; lease > b.MaxLease {
 		return fmt.Errorf("lease %v is longer than --max-lease %v", lease, b.MaxLease)

@@ -14,18 +14,17 @@ import (
 )
 
 func capacityTemplate(capacity int64) *semaphore.Template {
-	return semaphore.NewTemplate(semaphore.SomeInt(capacity), semaphore.Settings{}, nil)
+	return &semaphore.Template{Capacity: semaphore.SomeInt(capacity)}
 }
 
 func capacityRule(pattern string, capacity int64) TemplateRule {
 	return TemplateRule{Pattern: pattern, Template: capacityTemplate(capacity)}
 }
 
-// numberedRules returns rules with different patterns, each with that many groups.
-func numberedRules(count, groups int) (rules []TemplateRule) {
-	template := &semaphore.Template{Groups: make([]semaphore.SetGroup, groups)}
+// numberedRules returns rules with different patterns.
+func numberedRules(count int) (rules []TemplateRule) {
 	for i := range count {
-		rules = append(rules, TemplateRule{Pattern: fmt.Sprint(i), Template: template})
+		rules = append(rules, capacityRule(fmt.Sprint(i), 1))
 	}
 	return rules
 }
@@ -33,15 +32,13 @@ func numberedRules(count, groups int) (rules []TemplateRule) {
 func TestLastTemplateIsInvalid(t *testing.T) {
 	longLease := &semaphore.Template{Settings: semaphore.Settings{Lease: semaphore.Some(25 * time.Hour)}}
 	for want, rules := range map[string][]TemplateRule{
-		"CAPACITY is out of range":          {capacityRule("a", -1)},
-		"length of the pattern":             {capacityRule("", 1)},
-		"unclosed [":                        {capacityRule(`\[[a-z]*`, 1), capacityRule("[a", 1)},
-		`"a?" comes first`:                  {capacityRule("a?", 1), capacityRule("a?", 2)},
-		`"llm-*" comes first`:               {capacityRule("llm-*", 1), capacityRule("llm-large", 2)},
-		"longer than --max-lease 24h":       {{Pattern: "a", Template: longLease}},
-		"at most 1000 templates":            numberedRules(1001, 0),
-		"can have 1000 groups, not 1001":    numberedRules(1, 1001),
-		"together can have at most 10000 g": numberedRules(11, 1000),
+		"CAPACITY is out of range":    {capacityRule("a", -1)},
+		"length of the pattern":       {capacityRule("", 1)},
+		"unclosed [":                  {capacityRule(`\[[a-z]*`, 1), capacityRule("[a", 1)},
+		`"a?" comes first`:            {capacityRule("a?", 1), capacityRule("a?", 2)},
+		`"llm-*" comes first`:         {capacityRule("llm-*", 1), capacityRule("llm-large", 2)},
+		"longer than --max-lease 24h": {{Pattern: "a", Template: longLease}},
+		"at most 1000 templates":      numberedRules(1001),
 	} {
 		err := testBounds.CheckTemplates(rules)
 		invalid, ok := errors.AsType[*TemplateError](err)

@@ -3,7 +3,6 @@ package session
 import (
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/command"
@@ -17,14 +16,7 @@ const maxScratch = 16
 // Do passes the requests of prepared calls to the backend as one batch, and returns a reply for each call that has a
 // request. The rules of [semaphore.Backend.Do] apply, but every error has a code, and listings are filtered. Pass each
 // *semaphore.Waiting to StartWait.
-func (s *Session) Do(calls []command.Call) []semaphore.Reply { return s.do(calls, s.doPipeline) }
-
-// DoAtomic is like Do, but calls the backend only once, as a transaction needs.
-func (s *Session) DoAtomic(calls []command.Call) []semaphore.Reply {
-	return s.do(calls, s.service.backend.Do)
-}
-
-func (s *Session) do(calls []command.Call, execute func([]semaphore.Request) []semaphore.Reply) []semaphore.Reply {
+func (s *Session) Do(calls []command.Call) []semaphore.Reply {
 	requests := slices.Grow(s.requests, len(calls))
 	if len(calls) <= maxScratch {
 		s.requests = requests
@@ -38,7 +30,7 @@ func (s *Session) do(calls []command.Call, execute func([]semaphore.Request) []s
 		return nil
 	}
 
-	replies := execute(requests)
+	replies := s.service.backend.Do(requests)
 	clear(requests) // keep the array, but not the requests' strings
 
 	next := 0 // index in replies
@@ -102,79 +94,4 @@ func (s *Session) filter(page any, match *glob.Glob) any {
 // keep returns the rows that are visible. It reuses their array, which belongs to the reply.
 func keep[Row any](rows []Row, visible func(Row) bool) []Row {
 	return slices.DeleteFunc(rows, func(r Row) bool { return !visible(r) })
-}
-
-// firstUseTimeout is how long doPipeline keeps resending. Meanwhile the connection is silent, and after two seconds
-// the client libraries would suspect an outage.
-const firstUseTimeout = time.Second
-
-// doPipeline is Backend.Do for requests that need not be atomic.
-//
-// A backend creates a limited number of groups in one step, and rejects further first uses of large templates with
-// BUSY. Their clients have done nothing wrong, so doPipeline sends those requests again. It needs no backoff, because
-// each attempt waits for a step in which other semaphores are created.
-func (s *Session) doPipeline(requests []semaphore.Request) []semaphore.Reply {
-	replies := s.service.backend.Do(requests)
-	pending := toResend(requests, replies)
-	if len(pending) == 0 {
-		return replies
-	}
-
-	// A client that has disconnected may have retried already, and this request would push the retry out of the queue.
-	start := time.Now()
-	for len(pending) > 0 && time.Since(start) < firstUseTimeout && !s.client.Gone() {
-		again := make([]semaphore.Request, len(pending))
-		for i, index := range pending {
-			again[i] = requests[index]
-			if acquire, ok := again[i].(semaphore.Acquire); ok {
-				acquire.Wait = max(0, acquire.Wait-time.Since(start))
-				again[i] = acquire
-			}
-		}
-
-		for i, reply := range s.service.backend.Do(again) {
-			replies[pending[i]] = reply
-		}
-		pending = toResend(requests, replies)
-	}
-	return replies
-}
-
-// toResend returns the indexes of the first uses that got BUSY, and of the later requests for the same semaphores.
-// Those have found no semaphore and changed nothing, so resending them too keeps the order within each semaphore. That
-// is impossible if one of them has created the semaphore. BUSY is then final.
-func toResend(requests []semaphore.Request, replies []semaphore.Reply) (indexes []int) {
-	var missing map[string]bool // by key; nil in the usual case, to save the allocation
-	for i, request := range requests {
-		if isBusyFirstUse(request, replies[i].Err) {
-			if missing == nil {
-				missing = map[string]bool{}
-			}
-			missing[request.Semaphore()] = true
-		}
-		if missing != nil && missing[request.Semaphore()] {
-			indexes = append(indexes, i)
-		}
-	}
-
-	for _, i := range indexes {
-		switch requests[i].(type) {
-		case semaphore.Create, semaphore.Acquire:
-			if replies[i].Err == nil {
-				delete(missing, requests[i].Semaphore())
-			}
-		}
-	}
-	return slices.DeleteFunc(indexes, func(i int) bool { return !missing[requests[i].Semaphore()] })
-}
-
-// isBusyFirstUse reports whether a request was rejected because of the groups in its template. Redis mode answers BUSY
-// for another reason, but its templates have no groups.
-func isBusyFirstUse(request semaphore.Request, err error) bool {
-	if err == nil {
-		return false
-	}
-	acquire, ok := request.(semaphore.Acquire)
-	hasGroups := ok && acquire.Template != nil && len(acquire.Template.Groups) > 0
-	return hasGroups && errors.Is(err, &semaphore.Error{Code: semaphore.CodeBusy})
 }

@@ -132,13 +132,9 @@ func TestServerTakesNoCapacityFromAUserWhoMayNotCreate(t *testing.T) {
 
 func TestServerAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
 	t.Parallel()
-	const tenants = 300
 	cluster := testserver.Config{}.NewCluster(t, 3)
 	for _, n := range cluster.Nodes {
-		text := strings.Replace(oneGrantADay, "capacity: 5", fmt.Sprint("capacity: ", n.Number), 1) + "    groups:\n"
-		for i := range tenants {
-			text += fmt.Sprintf("      - {name: tenant-%d, weight: %d}\n", i, n.Number)
-		}
+		text := strings.Replace(oneGrantADay, "capacity: 5", fmt.Sprint("capacity: ", n.Number), 1)
 		n.Flags = append(n.Flags, "--config", tempFile(t, text))
 	}
 	cluster.Start()
@@ -153,17 +149,6 @@ func TestServerAppliesItsOwnTemplatesUnderAnyLeader(t *testing.T) {
 			n.AwaitReady()
 			name := fmt.Sprint("llm-", round, n.Number)
 			wantOneGrant(t, clients[n], name, int64(n.Number))
-
-			weighted := 0
-			for group, err := range clients[n].Groups(t.Context(), name) {
-				noError(t, err)
-				if group.Group != "" && group.Weight == int64(n.Number) {
-					weighted++
-				}
-			}
-			if weighted != tenants {
-				t.Fatalf("%s: got %d groups with the node's weight, want %d", name, weighted, tenants)
-			}
 		}
 	}
 

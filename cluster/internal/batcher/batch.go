@@ -1,7 +1,6 @@
 package batcher
 
 import (
-	"slices"
 	"time"
 
 	"github.com/semserver/semserver/fsm"
@@ -80,31 +79,10 @@ func (bt *Batch) Calls(yield func(first uint64, c *Call) bool) {
 
 func (bt *Batch) add(c *Call) {
 	bt.calls = append(bt.calls, c)
-	bt.count(c)
-}
-
-func (bt *Batch) prepend(c *Call) {
-	bt.calls = slices.Insert(bt.calls, 0, c)
-	bt.count(c)
-}
-
-// count adds a call to the totals.
-func (bt *Batch) count(c *Call) {
 	bt.requests += len(c.requests)
 	bt.weight += c.weight
 	if !c.isInternal() {
 		bt.clients++
-	}
-}
-
-// allRequests is an iterator over the requests of all calls.
-func (bt *Batch) allRequests(yield func(semaphore.Request) bool) {
-	for _, c := range bt.calls {
-		for _, request := range c.requests {
-			if !yield(request) {
-				return
-			}
-		}
 	}
 }
 

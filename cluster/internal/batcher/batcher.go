@@ -170,7 +170,7 @@ func (b *Batcher) take(urgent bool) (next Outgoing, due bool) {
 	if b.queue.requests == 0 {
 		return Outgoing{}, true // the leader's entry is urgent, or has only forwarded requests
 	}
-	b.session.add(b.cut(now), now)
+	b.session.add(b.cut(now))
 	return b.send(now), true
 }
 

@@ -1,12 +1,6 @@
 package batcher
 
-import (
-	"slices"
-	"time"
-
-	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/semaphore"
-)
+import "slices"
 
 // clientSession is this node's side of a client session (Raft thesis 6.3; fsm.Session is the other side). The
 // batcher's lock guards it.
@@ -20,22 +14,13 @@ type clientSession struct {
 	outstanding []*Batch
 	// sent is how many of them were sent to the current leader. Invariant: those are outstanding[:sent].
 	sent int
-	// templates are those that the state machine has once it has applied the outstanding batches.
-	templates fsm.SentTemplates
 
 	term        uint64 // the current leader's term; never decreases
 	appliedTerm uint64 // the term of the last entry that this node has applied
 }
 
-// add numbers the requests of a new batch, which becomes the last unsent one. If they name templates that the
-// session lacks, add puts a request that stores those at the front of the batch.
-func (s *clientSession) add(bt *Batch, now time.Duration) {
-	if store, needed := s.templates.Prepare(bt.allRequests); needed {
-		c := &Call{}
-		c.reset([]semaphore.Request{store}, now)
-		bt.prepend(c)
-	}
-
+// add numbers the requests of a new batch, which becomes the last unsent one.
+func (s *clientSession) add(bt *Batch) {
 	bt.first = s.next
 	s.next += uint64(bt.requests)
 	s.outstanding = append(s.outstanding, bt)

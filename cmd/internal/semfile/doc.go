@@ -9,7 +9,7 @@
 //	        limit: 20
 //
 // "semctl export" writes such a file with [Write], and "semctl apply" reads it with [Parse]. In the server's
-// configuration, an entry has a glob in "match" instead of a name, and [ParseTemplates] reads the list.
+// configuration, an entry has a glob in "match" instead of a name, and no groups. [ParseTemplates] reads that list.
 //
 // The keys are the flags of "semctl create" and "semctl group". Those flags use the parsers in value.go too, so a value
 // has one syntax. To add a setting, add a line to a table in keys.go.

@@ -29,11 +29,6 @@ type Group struct {
 	Budget semaphore.OptionalRate
 }
 
-// Request returns the request that gives the group exactly this override in the semaphore with the given key.
-func (g Group) Request(key string) semaphore.SetGroup {
-	return semaphore.SetGroup{Key: key, Group: g.Name, Reset: true, Limit: g.Limit, Weight: g.Weight, Rate: g.Rate, Budget: g.Budget}
-}
-
 // Position says where an entry or a group stands in its file.
 type Position struct {
 	Line     int            // its first line, counted from 1

@@ -37,7 +37,7 @@ func Parse(r io.Reader) ([]Entry, error) {
 	if top.values[Section] == nil {
 		return nil, errorAt(top.Line, "%s is missing", Section)
 	}
-	return parseEntries(top.values[Section], parseSemaphore)
+	return parseSemaphores(top.values[Section])
 }
 
 // Decode returns the root of the only YAML document in r, or nil if there is none. A syntax error names its line.
@@ -110,17 +110,18 @@ func syntaxHint(line []byte) string {
 }
 
 // ParseTemplates reads the value of Section in the server's configuration. Its entries have a well-formed glob in
-// "match", which becomes Entry.Name, and need no capacity. It returns them in the order of the file. The globs differ.
+// "match", which becomes Entry.Name. They need no capacity, and have no groups. It returns them in the order of the
+// file. The globs differ.
 func ParseTemplates(list *yaml.Node) ([]Entry, error) {
-	return parseEntries(list, parseTemplate)
+	return parseList(list, Section, parseTemplate)
 }
 
 // maxAliasedGroups limits the groups that aliases add to a file. Each use of an alias copies its list, so a file of
 // a few hundred kilobytes could otherwise take many gigabytes.
 const maxAliasedGroups = 100_000
 
-// parseEntries parses the value of Section.
-func parseEntries(list *yaml.Node, parse func(*yaml.Node) (Entry, error)) ([]Entry, error) {
+// parseSemaphores parses the value of Section.
+func parseSemaphores(list *yaml.Node) ([]Entry, error) {
 	aliased := 0
 	return parseList(list, Section, func(node *yaml.Node) (Entry, error) {
 		for _, child := range node.Content {
@@ -132,7 +133,7 @@ func parseEntries(list *yaml.Node, parse func(*yaml.Node) (Entry, error)) ([]Ent
 				return Entry{}, errorAt(child.Line, "aliases can add at most %d groups to one file", maxAliasedGroups)
 			}
 		}
-		return parse(node)
+		return parseSemaphore(node)
 	})
 }
 
@@ -141,7 +142,7 @@ func parseSemaphore(node *yaml.Node) (Entry, error) {
 		return Entry{}, errorAt(key.Line, `"match" makes a template, which belongs in the server's --config file; here, an entry needs a "name"`)
 	}
 
-	e, err := parseEntry(node, "name")
+	e, err := parseEntry(node, "name", "groups")
 	if err != nil {
 		return Entry{}, err
 	}
@@ -154,6 +155,10 @@ func parseSemaphore(node *yaml.Node) (Entry, error) {
 func parseTemplate(node *yaml.Node) (Entry, error) {
 	if key := findKey(node, "name"); key != nil {
 		return Entry{}, errorAt(key.Line, `a template has a pattern in "match" instead of a "name"; to load a file with names, use semctl apply`)
+	}
+	if key := findKey(node, "groups"); key != nil {
+		return Entry{}, errorAt(key.Line, "a template cannot list groups; set defaults for all groups with group-limit, group-rate "+
+			"and group-budget, or list the groups of a named semaphore in a file for semctl apply")
 	}
 
 	e, err := parseEntry(node, "match")
@@ -179,11 +184,11 @@ func findKey(node *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-// parseEntry parses an entry that has its name under nameKey.
-func parseEntry(node *yaml.Node, nameKey string) (Entry, error) {
+// parseEntry parses an entry that has its name under nameKey. extraKeys are allowed besides the settings.
+func parseEntry(node *yaml.Node, nameKey string, extraKeys ...string) (Entry, error) {
 	var e Entry
 	keys := e.keys()
-	m, err := readMapping(node, slices.Concat([]string{nameKey}, keyNames(keys), []string{"groups"}))
+	m, err := readMapping(node, slices.Concat([]string{nameKey}, keyNames(keys), extraKeys))
 	if err != nil {
 		return Entry{}, err
 	}

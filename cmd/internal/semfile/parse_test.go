@@ -165,9 +165,10 @@ func TestParseTemplates(t *testing.T) {
 	}
 
 	for list, want := range map[string]string{
-		"- name: a":              `line 1: a template has a pattern in "match" instead of a "name"`,
-		"- match: a[b":           `line 1: match: "a[b" has a [ without a ]`,
-		"- match: a\n- match: a": `line 2: "a" is listed twice`,
+		"- name: a":                `line 1: a template has a pattern in "match" instead of a "name"`,
+		"- match: a\n  groups: []": "line 2: a template cannot list groups; set defaults for all groups with group-limit",
+		"- match: a[b":             `line 1: match: "a[b" has a [ without a ]`,
+		"- match: a\n- match: a":   `line 2: "a" is listed twice`,
 	} {
 		_, err := parseTemplates(t, list)
 		if err == nil || !strings.Contains(err.Error(), want) {

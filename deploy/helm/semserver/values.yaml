@@ -54,8 +54,7 @@ semaphores: []
 #  - match: "llm-*"
 #    capacity: 100
 #    rate: 950/1m
-#    groups:
-#      - {name: acme, limit: 20}
+#    group-limit: 10
 
 # Only for "Recover from a lost quorum" in docs/operation/runbooks.md.
 recoverSingle: ""

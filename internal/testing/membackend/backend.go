@@ -1,7 +1,6 @@
 package membackend
 
 import (
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -22,12 +21,11 @@ type Backend struct {
 	limits  semaphore.Limits
 	started time.Time // when the state machine's clock was 0
 
-	mu        sync.Mutex
-	state     *fsm.State
-	next      uint64 // sequence number of the next request
-	templates fsm.SentTemplates
-	waiters   map[semaphore.Ticket]*semaphore.Waiting
-	expiry    *time.Timer // fires at the state's next deadline
+	mu      sync.Mutex
+	state   *fsm.State
+	next    uint64 // sequence number of the next request
+	waiters map[semaphore.Ticket]*semaphore.Waiting
+	expiry  *time.Timer // fires at the state's next deadline
 }
 
 // New returns an empty backend, which stops when the test ends.
@@ -71,14 +69,6 @@ func (b *Backend) Do(requests []semaphore.Request) []semaphore.Reply {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if store, needed := b.templates.Prepare(slices.Values(requests)); needed {
-		b.execute([]semaphore.Request{store})
-	}
-	return b.execute(requests)
-}
-
-// execute applies one entry. The lock must be held.
-func (b *Backend) execute(requests []semaphore.Request) []semaphore.Reply {
 	result := b.apply(b.encode(requests))
 	replies := result.Batches[0].Replies
 

@@ -22,7 +22,7 @@ func templateCases() []testCase {
 }
 
 func template(capacity int64, settings semaphore.Settings) *semaphore.Template {
-	return semaphore.NewTemplate(semaphore.SomeInt(capacity), settings, nil)
+	return &semaphore.Template{Capacity: semaphore.SomeInt(capacity), Settings: settings}
 }
 
 // withTemplate returns the request of a client that asks for a capacity, as a server with a template passes it on.
@@ -52,7 +52,7 @@ func templateCapacityWinsAndIsSettled(s *sem) {
 }
 
 func templateWithoutCapacityNeedsOne(s *sem) {
-	t := semaphore.NewTemplate(semaphore.OptionalInt{}, semaphore.Settings{MaxWaiters: semaphore.SomeInt(7)}, nil)
+	t := &semaphore.Template{Settings: semaphore.Settings{MaxWaiters: semaphore.SomeInt(7)}}
 	s.wantRejected(semaphore.CodeNoSem, s.request(semaphore.Acquire{Holder: "a", Template: t}))
 
 	s.grant(withTemplate("a", 2, t))

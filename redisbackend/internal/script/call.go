@@ -60,7 +60,7 @@ type Session struct {
 	argument []byte
 
 	// The template of the latest Acquire that had one, and its encoding.
-	templateID     uint64
+	template       *semaphore.Template
 	packedTemplate packed
 
 	// Scratch space for appendRuns.
@@ -316,8 +316,8 @@ func (s *Session) appendAcquire(b []byte, op *Op, r *semaphore.Acquire) []byte {
 // packTemplate encodes a template as a string. Every Acquire carries it, but the library unpacks it only to create the
 // semaphore.
 func (s *Session) packTemplate(t *semaphore.Template) packed {
-	if t.ID != s.templateID {
-		s.templateID = t.ID
+	if t != s.template {
+		s.template = t
 		s.packedTemplate = appendMap(nil, fields{{"capacity", &t.Capacity}, {"settings", t.Settings}})
 	}
 	return s.packedTemplate

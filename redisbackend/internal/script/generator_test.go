@@ -153,7 +153,7 @@ func (g generator) acquire() semaphore.Acquire {
 	}
 	if g.oneIn(4) && !g.byClients {
 		capacity := pick(g, semaphore.OptionalInt{}, semaphore.SomeInt(g.capacity()))
-		r.Template = semaphore.NewTemplate(capacity, g.settings(), nil)
+		r.Template = &semaphore.Template{Capacity: capacity, Settings: g.settings()}
 	}
 	if g.throttled {
 		r.Priority = pick(g, 0, 0, step, 2*step, semaphore.MaxPriority)

@@ -154,20 +154,15 @@ func (c *modeClient) learn(results []Result) []Result {
 // applyTo executes a batch in cluster mode, with the tickets that the next call will have.
 func (f *fixture) applyTo(state *fsm.State, batch []any) (results []Result) {
 	var data []byte
-	var requests []semaphore.Request
 	for _, request := range batch {
 		data = fsm.AppendRequest(data, request.(semaphore.Request))
-		requests = append(requests, request.(semaphore.Request))
 	}
-	store, _ := new(fsm.SentTemplates).Prepare(slices.Values(requests))
-	data = append(fsm.AppendRequest(nil, store), data...)
 	entry := fsm.NewEntry(fsm.NewestVersion, 1)
 	entry.Connect("node", 1, time.Second)
-	entry.Add(append(fsm.AppendBatch(nil, fsm.BatchHeader{Process: 1, First: f.tickets + 1, Requests: 1 + len(batch)}, f.limits, len(data)), data...))
+	entry.Add(append(fsm.AppendBatch(nil, fsm.BatchHeader{Process: 1, First: f.tickets + 1, Requests: len(batch)}, f.limits, len(data)), data...))
 	out, err := state.Apply(entry.Seal(fsm.Time(f.now.UnixMicro()), 0), 1, func(uint64) bool { return true })
 	f.equal(err, nil)
-	f.tickets++ // for the request that has stored the templates
-	for _, reply := range out.Batches[0].Replies[1:] {
+	for _, reply := range out.Batches[0].Replies {
 		results = append(results, Result{Reply: reply})
 	}
 	for _, event := range out.Events {

@@ -159,7 +159,7 @@ func TestFirstUseAdoptsRawKeysWithItsTemplate(t *testing.T) {
 
 	rate := semaphore.NewRate(1, time.Hour, 0)
 	first := acquire("x")
-	first.Template = semaphore.NewTemplate(semaphore.SomeInt(3), semaphore.Settings{Rate: rate, Idle: semaphore.Some(time.Minute)}, nil)
+	first.Template = &semaphore.Template{Capacity: semaphore.SomeInt(3), Settings: semaphore.Settings{Rate: rate, Idle: semaphore.Some(time.Minute)}}
 	a.want("x@0 nil", first, acquire("y"))
 	a.wantPermits(1, 2)
 	a.equal(a.info().Settings, semaphore.Settings{Rate: rate}) // no IDLE, because raw clients make no calls
@@ -167,6 +167,6 @@ func TestFirstUseAdoptsRawKeysWithItsTemplate(t *testing.T) {
 
 func TestRequeuedWaiterDoesNotCreateFromItsTemplate(t *testing.T) {
 	waiter := wait("x")
-	waiter.Template = semaphore.NewTemplate(semaphore.SomeInt(1), semaphore.Settings{}, nil)
+	waiter.Template = &semaphore.Template{Capacity: semaphore.SomeInt(1)}
 	newFixture(t).server("a").want("NOSEM", &Op{Request: waiter, Ticket: 1, Requeued: true})
 }

@@ -21,8 +21,6 @@ semaphores:
     lease: 30s
     budget: 2000000/1m
     budget-burst: 3000000
-    groups:
-      - {name: acme, limit: 20, weight: 3}
   - match: every-setting
     lease: 30s
     max-lease: 1h
@@ -33,5 +31,3 @@ semaphores:
     max-waiters: 100
     rate: 10/1s
     rate-burst: 20
-    groups:
-      - {name: acme, rate: 1/1s, rate-burst: 2, budget: 100/1m, budget-burst: 200}
