@@ -100,7 +100,7 @@ func TestGroupBudget(t *testing.T) {
 		wantEqual(t, "Rate", g.Rate, nil)
 		wantEqual(t, "Budget", *g.Budget, budget)
 		wantEqual(t, "BudgetAvailable", g.BudgetAvailable, -200)
-		wantEqual(t, "WaitReason", g.WaitReason, WaitBudget)
+		wantEqual(t, "WaitReason", g.WaitReason, WaitGroupBudget)
 		wantEqual(t, "NextStart is days away", g.NextStart > 24*time.Hour, true)
 	}
 

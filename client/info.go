@@ -67,12 +67,14 @@ type WaitReason string
 
 // The reasons for waiting.
 const (
-	WaitNone       WaitReason = "none" // there are no waiters, or no limit is known
-	WaitCapacity   WaitReason = "capacity"
-	WaitGroupLimit WaitReason = "group_limit"
-	WaitRate       WaitReason = "rate"
-	WaitBudget     WaitReason = "budget"
-	WaitPause      WaitReason = "pause"
+	WaitNone        WaitReason = "none" // there are no waiters, or no limit is known
+	WaitCapacity    WaitReason = "capacity"
+	WaitGroupLimit  WaitReason = "group_limit"
+	WaitGroupRate   WaitReason = "group_rate"
+	WaitGroupBudget WaitReason = "group_budget"
+	WaitRate        WaitReason = "rate"   // the one that all groups share
+	WaitBudget      WaitReason = "budget" // the one that all groups share
+	WaitPause       WaitReason = "pause"
 )
 
 // Counters count what has happened to a semaphore since it was created.

@@ -212,13 +212,18 @@ func (w *modelWaiter) demand() demand {
 func (s *modelSem) waitReason(d demand, at int64) semaphore.WaitReason {
 	own, row, queue := &s.group(d.group).throttle, s.row(d.group), s.queueOf(d.group)
 	exceedsLimit := func(permits int64) bool { return row.Limit >= 0 && row.InUse+permits > row.Limit }
-	rate := int64(max(s.throttle.rate.readyAt(), own.rate.readyAt()))
-	budget := int64(max(s.throttle.budget.readyAt(), own.budget.readyAt()))
+	rate := int64(s.throttle.rate.readyAt())
+	budget := int64(s.throttle.budget.readyAt())
+	ownBucket := own.ready() > at && own.ready() >= max(rate, budget)
 	switch {
 	case s.throttle.pausedUntil > at || own.pausedUntil > at:
 		return semaphore.WaitPause
 	case exceedsLimit(d.permits):
 		return semaphore.WaitGroupLimit
+	case ownBucket && own.budget.readyAt() > own.rate.readyAt():
+		return semaphore.WaitGroupBudget
+	case ownBucket:
+		return semaphore.WaitGroupRate
 	case d.permits > s.room(d.capacity):
 		return semaphore.WaitCapacity
 	case budget > max(at, rate):

@@ -215,20 +215,24 @@ func (sem *semState) waitReason(d demand, at Time) semaphore.WaitReason {
 		g = new(group)
 	}
 	head := g.head()
-	rateReady := max(sc.throttle.rate.readyAt(), g.throttle.rate.readyAt())
-	budgetReady := max(sc.throttle.budget.readyAt(), g.throttle.budget.readyAt())
+	ready := max(sc.throttle.readyAt(), g.throttle.readyAt())
+	lastsLongest := func(b *bucket) bool { return ready > at && b.readyAt() == ready }
 
 	switch {
 	case max(sc.throttle.pausedUntil, g.throttle.pausedUntil) > at:
 		return semaphore.WaitPause
 	case !sc.withinLimit(g, d.permits):
 		return semaphore.WaitGroupLimit
+	case lastsLongest(&g.throttle.rate):
+		return semaphore.WaitGroupRate
+	case lastsLongest(&g.throttle.budget):
+		return semaphore.WaitGroupBudget
 	case d.permits > sem.availableFor(d.capacity):
 		return semaphore.WaitCapacity
-	case budgetReady > max(at, rateReady):
-		return semaphore.WaitBudget
-	case rateReady > at:
+	case lastsLongest(&sc.throttle.rate):
 		return semaphore.WaitRate
+	case lastsLongest(&sc.throttle.budget):
+		return semaphore.WaitBudget
 	case head != nil && !sc.withinLimit(g, head.permits):
 		return semaphore.WaitGroupLimit // it is behind a waiter that needs more permits than the group has left
 	default:

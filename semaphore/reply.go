@@ -167,17 +167,20 @@ type Info struct {
 	Counters        Counters
 }
 
-// WaitReason says what keeps a request from being granted. If several things do, a pause comes first, then the
-// group's limit and the capacity, and then whichever of the rate and the budget lasts longer.
+// WaitReason says what keeps a request from being granted. Of the rates and budgets, only the one that lasts longest
+// counts. If several reasons remain, the order is: a pause, the group's limit, the group's rate or budget, the capacity,
+// and the semaphore's rate or budget.
 type WaitReason uint8
 
 // The reasons to wait.
 const (
-	WaitNone       WaitReason = iota // nobody waits
-	WaitCapacity                     // too few permits are free
-	WaitGroupLimit                   // the group holds as many permits as it may
-	WaitRate
-	WaitBudget
+	WaitNone        WaitReason = iota // nobody waits
+	WaitCapacity                      // too few permits are free
+	WaitGroupLimit                    // the group holds as many permits as it may
+	WaitGroupRate                     // the group's own rate, or its GroupRate
+	WaitGroupBudget                   // the group's own budget, or its GroupBudget
+	WaitRate                          // the rate that all groups share
+	WaitBudget                        // the budget that all groups share
 	WaitPause
 )
 
@@ -188,6 +191,10 @@ func (r WaitReason) String() string {
 		return "capacity"
 	case WaitGroupLimit:
 		return "group_limit"
+	case WaitGroupRate:
+		return "group_rate"
+	case WaitGroupBudget:
+		return "group_budget"
 	case WaitRate:
 		return "rate"
 	case WaitBudget:

@@ -99,10 +99,14 @@ func explain(reason client.WaitReason) string {
 		return "all permits are in use"
 	case client.WaitGroupLimit:
 		return "the group has reached its limit"
+	case client.WaitGroupRate:
+		return "the group has reached its rate limit"
+	case client.WaitGroupBudget:
+		return "the group has used up its budget"
 	case client.WaitRate:
-		return "the rate limit is reached"
+		return "the shared rate limit is reached"
 	case client.WaitBudget:
-		return "the budget is used up"
+		return "the shared budget is used up"
 	case client.WaitPause:
 		return "the semaphore or the group is paused"
 	default:

@@ -142,7 +142,7 @@ func TestHTTPCostsAreSettledAndRetryAfterCoversTheGroup(t *testing.T) {
 
 	c.want(`POST /semaphores/s/groups {"group":"paced","rate":1,"rate_period_ms":900000,"rate_burst":1}`, 204, "")
 	c.want(`POST /semaphores/s/acquire {"group":"paced"}`, 200, "")
-	c.want(`POST /semaphores/s/acquire {"group":"paced"}`, 429, `"retry_after_ms":[89]\d{5},"wait_reason":"rate"`)
+	c.want(`POST /semaphores/s/acquire {"group":"paced"}`, 429, `"retry_after_ms":[89]\d{5},"wait_reason":"group_rate"`)
 	c.want(`POST /semaphores/s/pause {"group":"paused","duration_ms":500000}`, 200, "")
 	c.want(`POST /semaphores/s/acquire {"group":"paused","wait_ms":1}`, 429, `"retry_after_ms":[45]\d{5},"wait_reason":"pause"`)
 	c.want(`POST /semaphores/s/acquire {}`, 200, "")

@@ -105,7 +105,7 @@ func TestProxySettlesGroupBudgetsThroughAFailoverAndARollback(t *testing.T) {
 	t.Log("a debt stops only its own group")
 	finish(callAs(t, first, "acme"))
 	awaitTokens(t, operator, "acme", -200)
-	wantResponse(t, callAs(t, second, "acme"), http.StatusTooManyRequests, `"wait_reason":"budget"`)
+	wantResponse(t, callAs(t, second, "acme"), http.StatusTooManyRequests, `"wait_reason":"group_budget"`)
 	finish(callAs(t, second, "globex"))
 	awaitTokens(t, operator, "globex", 600)
 

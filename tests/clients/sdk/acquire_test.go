@@ -164,6 +164,10 @@ func TestNoPermitSaysWhyAndWhenToRetry(t *testing.T) {
 			f.setCapacity("shared", 5)
 			f.do("SEM.GROUP", "shared", "", "LIMIT", 0)
 			wantRefusal("shared", "group_limit", 0)
+
+			f.do("SEM.CREATE", "each", 5, "GROUPBUDGET", 100, 3_600_000, "BURST", 1)
+			c.hold("each", "cost=50").finish()
+			wantRefusal("each", "group_budget", 30*time.Minute)
 		}
 	})
 }

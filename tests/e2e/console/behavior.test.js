@@ -163,6 +163,13 @@ browserTest("a waiter shows its cost and priority, and its group why it waits", 
     section(page, "Why requests wait"),
     /budget of 1,000\/24h\.The budget is overdrawn by 8\d\d\. The next grant/,
   );
+
+  await server.create("each", 5, { group_budget: 1000, group_budget_period_ms: 2_678_400_000 });
+  await server.acquire("each", "first", { group: "acme", cost: 1000 });
+  await server.enqueue("each", "second", { group: "acme" });
+  const each = await open(server, "/semaphores/each");
+  await each.getByText("Group budget spent", { exact: true }).waitFor();
+  await says(section(each, "Why requests wait"), /acme.* has spent its budget of 1,000\/744h/);
 });
 
 browserTest("deleting held permits needs explicit consent", async (t, open) => {

@@ -9,6 +9,9 @@ const STUCK_MIN_MS = 10_000;
 /** Stuck holders are blamed for a queue if they have this share of the permits. One straggler in a thousand is not. */
 const STUCK_SHARE = 1 / 4;
 
+/** The bucket of a group that a reason names. */
+const GROUP_BUCKETS = { group_rate: "rate", group_budget: "budget" };
+
 export const groupName = ({ group }) => group || t.defaultGroup;
 
 /** The name by which an operator knows a holder or a waiter. */
@@ -25,17 +28,8 @@ export const looksStuck = (semaphore, { held_ms }) =>
 
 /** Reports whether a group waits for its own limit, pause, rate or budget, and not for the semaphore's. */
 function hasOwnCause(semaphore, group) {
-  switch (group.wait_reason) {
-    case "group_limit":
-      return true;
-    case "pause":
-      return semaphore.paused_ms === 0;
-    case "rate":
-    case "budget":
-      return group[group.wait_reason] > 0 && group.next_start_ms >= semaphore.next_start_ms;
-    default:
-      return false;
-  }
+  if (group.wait_reason === "pause") return semaphore.paused_ms === 0;
+  return group.wait_reason === "group_limit" || group.wait_reason in GROUP_BUCKETS;
 }
 
 /** Says in a few words why the waiters of a group wait. */
@@ -43,7 +37,8 @@ export function groupReason(semaphore, group) {
   const own = hasOwnCause(semaphore, group);
   if (own && group.wait_reason === "group_limit") return t.groupReason.limit(group.in_use, group.limit);
   if (own && group.wait_reason === "pause") return t.groupReason.pause(formatDuration(group.paused_ms));
-  if (own) return t.groupReason[group.wait_reason](bucketText(group, group.wait_reason));
+  const bucket = GROUP_BUCKETS[group.wait_reason];
+  if (bucket) return t.groupReason[bucket](bucketText(group, bucket));
   if (group.wait_reason === "capacity" && semaphore.available > 0) return t.groupReason.tooFew;
   return t.sharedReason[group.wait_reason] ?? group.wait_reason;
 }
@@ -92,13 +87,14 @@ function explain(reason, listings, group) {
       remedies: [{ resume: true, group }],
     };
   }
-  if ((reason === "rate" || reason === "budget") && owner[reason] > 0) {
-    const inDebt = reason === "budget" && owner.budget_available < 0;
+  const bucket = group ? GROUP_BUCKETS[reason] : reason;
+  if ((bucket === "rate" || bucket === "budget") && owner[bucket] > 0) {
+    const inDebt = bucket === "budget" && owner.budget_available < 0;
     return {
-      title: t.cause[reason](name, bucketText(owner, reason)),
+      title: t.cause[bucket](name, bucketText(owner, bucket)),
       facts: [inDebt && t.cause.debt(-owner.budget_available), t.cause.nextGrant(formatMeasured(owner.next_start_ms))],
-      advice: t.advice[reason],
-      remedies: [{ edit: reason, group }],
+      advice: t.advice[bucket],
+      remedies: [{ edit: bucket, group }],
     };
   }
 

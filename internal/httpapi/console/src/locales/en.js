@@ -79,6 +79,8 @@ export default {
   throttled: "Throttled",
   waitStatus: {
     group_limit: "Group at its limit",
+    group_rate: "Group rate limited",
+    group_budget: "Group budget spent",
     rate: "Rate limited",
     budget: "Budget spent",
     pause: "Group paused",
