@@ -82,9 +82,7 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 	if s.limits.DefaultIdle > 0 {
 		settings.Idle = semaphore.Some(min(s.limits.DefaultIdle, semaphore.MaxDuration))
 	}
-	if template.Settings != (semaphore.Settings{}) { // With is slow, and most requests have no template
-		settings = settings.With(template.Settings)
-	}
+	settings = settings.With(template.Settings)
 
 	if err := checkAtMost(req.Permits, capacity, "capacity"); err != nil {
 		return nil, err

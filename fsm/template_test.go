@@ -12,7 +12,7 @@ func firstUse(key string, t *semaphore.Template) semaphore.Acquire {
 	return semaphore.Acquire{Key: key, Holder: "h", Permits: 1, Template: t}
 }
 
-// The encoding is written by hand, so a new setting could be forgotten.
+// The encoding and Settings.With are written by hand, so a new setting could be forgotten.
 func TestTemplateCarriesEverySetting(t *testing.T) {
 	values := map[reflect.Type]any{
 		reflect.TypeFor[semaphore.OptionalInt]():      semaphore.SomeInt(1),
@@ -26,6 +26,9 @@ func TestTemplateCarriesEverySetting(t *testing.T) {
 		r := borrow(appendTemplate(nil, &want))
 		if got, err := packedTemplate(r.text()).unpack(); err != nil || got != want {
 			t.Errorf("%s: got %+v, %v, want %+v", field.Name, got, err, want)
+		}
+		if got := (semaphore.Settings{}).With(want.Settings); got != want.Settings {
+			t.Errorf("%s: With gives %+v, want %+v", field.Name, got, want.Settings)
 		}
 	}
 }

@@ -11,9 +11,8 @@ import (
 // Settings are the optional properties of a semaphore. In a request, an unset field keeps its current value, and
 // the value 0 switches a setting off. In a reply, a setting that is off is unset.
 //
-// A field's name in capitals is its option in SEM.CREATE. The methods of Settings use reflection, and the encodings are
-// generated. So to carry a new setting of an existing type, add its field here and in fsm/template.go, and run
-// "make generate".
+// A field's name in capitals is its option in SEM.CREATE. To carry a new setting of an existing type, add its field
+// here, in With and in fsm/template.go, and run "make generate". Tests notice if one of those is missing.
 type Settings struct {
 	Lease      OptionalDuration // default lease
 	MaxLease   OptionalDuration // longest lease that a request can have
@@ -33,18 +32,31 @@ type Settings struct {
 // With returns a copy of s in which each field that is set in changes is replaced. A field that changes switches off
 // becomes unset.
 func (s Settings) With(changes Settings) Settings {
-	result := reflect.ValueOf(&s).Elem()
-	for i, change := range changes.fields() {
-		if !change.isSet() {
-			continue
-		}
-		if change.isOff() {
-			result.Field(i).SetZero()
-		} else {
-			result.Field(i).Set(reflect.ValueOf(change))
-		}
+	return Settings{
+		Lease:       changed(s.Lease, changes.Lease),
+		MaxLease:    changed(s.MaxLease, changes.MaxLease),
+		MaxHold:     changed(s.MaxHold, changes.MaxHold),
+		Quarantine:  changed(s.Quarantine, changes.Quarantine),
+		Idle:        changed(s.Idle, changes.Idle),
+		GroupLimit:  changed(s.GroupLimit, changes.GroupLimit),
+		MaxWaiters:  changed(s.MaxWaiters, changes.MaxWaiters),
+		Rate:        changed(s.Rate, changes.Rate),
+		Budget:      changed(s.Budget, changes.Budget),
+		GroupRate:   changed(s.GroupRate, changes.GroupRate),
+		GroupBudget: changed(s.GroupBudget, changes.GroupBudget),
 	}
-	return s
+}
+
+// changed returns one setting after a change.
+func changed[T setting](current, change T) T {
+	if !change.isSet() {
+		return current
+	}
+	if change.isOff() {
+		var unset T
+		return unset
+	}
+	return change
 }
 
 // CheckRanges returns an error for the first setting that is negative or too large.
@@ -167,15 +179,7 @@ func newBucket(amount int64, period time.Duration, burst int64) OptionalRate {
 }
 
 // With returns the bucket after a change, by the rules of Settings.With.
-func (r OptionalRate) With(change OptionalRate) OptionalRate {
-	if !change.Set {
-		return r
-	}
-	if change.isOff() {
-		return OptionalRate{}
-	}
-	return change
-}
+func (r OptionalRate) With(change OptionalRate) OptionalRate { return changed(r, change) }
 
 func (r OptionalRate) isSet() bool { return r.Set }
 func (r OptionalRate) isOff() bool { return r.Amount == 0 }
