@@ -3,7 +3,6 @@ package io.github.semserver;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
-import java.util.OptionalLong;
 
 /**
  * The state of a semaphore.
