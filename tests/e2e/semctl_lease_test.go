@@ -3,12 +3,13 @@ package e2e
 import (
 	"crypto/x509"
 	"fmt"
+	"net"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testing/proxy"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
@@ -119,10 +120,36 @@ func TestSemctlJobSurvivesServerRestart(t *testing.T) {
 	s.wantIdle()
 }
 
+// lingeringListener hides that a client has hung up, until done is closed.
+type lingeringListener struct {
+	net.Listener
+	done <-chan struct{}
+}
+
+func (l lingeringListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return lingeringConn{conn, l.done}, err
+}
+
+type lingeringConn struct {
+	net.Conn
+	done <-chan struct{}
+}
+
+func (c lingeringConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil {
+		<-c.done
+	}
+	return n, err
+}
+
 func TestSemctlJobSurvivesLateCopyOfItsTakeover(t *testing.T) {
 	t.Parallel()
-	for _, s := range []*jobServer{startEmptyJobServer(t), startJobServerOnRedis(t)} {
-		hanging := startRelay(t, s.Addr)
+	for mode, s := range map[string]*jobServer{"cluster": startEmptyJobServer(t), "Redis": startJobServerOnRedis(t)} {
+		// The server would usually drop a request whose client has left.
+		hanging := proxy.Serve(lingeringListener{must(net.Listen("tcp", "127.0.0.1:0")), t.Context().Done()}, s.Addr)
+		t.Cleanup(func() { hanging.Close() })
 		hanging.Hold("SEM.ACQUIRE")
 		balancer := startRelay(t, hanging.Addr)
 		p := job(t, balancer.Addr, "--capacity 1 --holder nightly --fresh --lease 1h", "echo $SEM_TOKEN >token; "+untilDone).start()
@@ -132,14 +159,11 @@ func TestSemctlJobSurvivesLateCopyOfItsTakeover(t *testing.T) {
 		balancer.Break()
 		token := p.readInt("token")
 
+		replies := hanging.RoundTrips()
 		hanging.Restore()
-		testutil.Until(t, "the first copy arrives", func() bool {
-			metrics := must(httpGet("http://" + s.HTTP + "/metrics"))
-			return strings.Contains(string(metrics), `semserver_commands_total{command="sem.acquire"} 2`)
-		})
-		s.do("SEM.RENEW", "jobs", "nightly") // a write, which the server applies after that copy
+		testutil.Until(t, "the server answers the first copy", func() bool { return hanging.RoundTrips() > replies })
 		if held := s.do("SEM.CHECK", "jobs", "nightly", token); held != int64(1) {
-			t.Errorf("SEM.CHECK of the job's token: got %v, want 1", held)
+			t.Errorf("%s mode: SEM.CHECK of the job's token: got %v, want 1", mode, held)
 		}
 		p.finish()
 		p.wantExit(0)
