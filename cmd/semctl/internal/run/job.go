@@ -64,7 +64,9 @@ func (j *job) forward(sig syscall.Signal) error {
 
 	if slices.Contains(terminationSignals(), os.Signal(sig)) {
 		j.interrupted = true
-		j.search()                                            // record the descendants before the signal makes orphans of them
+		if j.Reaper == 0 {
+			j.search() // record the descendants, because those without the marker cannot be found once they are orphans
+		}
 		defer func() { _ = j.signalGroup(syscall.SIGCONT) }() // a stopped process cannot handle the signal
 	}
 
