@@ -159,11 +159,11 @@ func parseHeader(line []byte) (h header, ok bool) {
 		n, err := strconv.ParseInt(string(text), 10, 64)
 		return header{kind: kind, number: n}, err == nil
 	case '$', '=', '*', '~', '>', '%':
-		length, err := strconv.ParseInt(string(text), 10, 64)
+		length, err := strconv.Atoi(string(text))
 		if length == -1 {
 			return header{kind: '_'}, true
 		}
-		return header{kind: kind, number: length}, err == nil && 0 <= length && length <= maxLength
+		return header{kind: kind, number: int64(length)}, err == nil && 0 <= length && length <= maxLength
 	default:
 		return header{}, false
 	}

@@ -50,7 +50,21 @@ const INTEGER = ":".charCodeAt(0);
 const BULK = "$".charCodeAt(0);
 const ARRAY = "*".charCodeAt(0);
 const LINE_FEED = "\n".charCodeAt(0);
+const MINUS = "-".charCodeAt(0);
+const ZERO = "0".charCodeAt(0);
 const CRLF_LENGTH = 2;
+
+/** Reads the digits in place. A string for each number and length would slow down every acquire. */
+function parseInteger(buffer: Buffer, start: number, end: number): number {
+  const negative = buffer[start] === MINUS;
+  let number = 0;
+  for (let i = negative ? start + 1 : start; i < end; i++) {
+    const digit = (buffer[i] as number) - ZERO;
+    if (digit < 0 || digit > 9) throw new SyntaxError("invalid integer");
+    number = number * 10 + digit;
+  }
+  return negative ? -number : number;
+}
 
 /** Splits a stream of bytes into replies. */
 export class Decoder {
@@ -81,26 +95,27 @@ export class Decoder {
       throw new SyntaxError("unknown type of reply");
     }
 
-    const line = this.#readLine();
-    if (line === undefined) return undefined;
-    if (type === STATUS) return line;
-    if (type === ERROR) return new ErrorReply(line);
+    const start = this.#offset + 1;
+    const end = this.#skipLine();
+    if (end === undefined) return undefined;
+    if (type === STATUS) return this.#buffer.toString("utf8", start, end);
+    if (type === ERROR) return new ErrorReply(this.#buffer.toString("utf8", start, end));
 
-    const number = Number(line);
-    if (!Number.isInteger(number)) throw new SyntaxError("invalid integer");
+    const number = parseInteger(this.#buffer, start, end);
     if (type === INTEGER) return number;
     if (number < 0) return null;
     return type === BULK ? this.#readBulk(number) : this.#readArray(number);
   }
 
-  /** Returns the rest of the line after its type. */
-  #readLine(): string | undefined {
-    const lineFeed = this.#buffer.indexOf(LINE_FEED, this.#offset);
-    if (lineFeed < 0) return undefined;
-
-    const line = this.#buffer.toString("utf8", this.#offset + 1, lineFeed - 1);
-    this.#offset = lineFeed + 1;
-    return line;
+  /** Moves to the next line, and returns where the text of this one ends. On short lines, `indexOf` is slower. */
+  #skipLine(): number | undefined {
+    for (let i = this.#offset; i < this.#buffer.length; i++) {
+      if (this.#buffer[i] === LINE_FEED) {
+        this.#offset = i + 1;
+        return i - 1;
+      }
+    }
+    return undefined;
   }
 
   #readBulk(length: number): string | undefined {

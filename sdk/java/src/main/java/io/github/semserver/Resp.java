@@ -102,27 +102,27 @@ final class Resp {
             throw malformed();
         }
 
-        String line = readLine(in);
-        if (line == null) {
+        int length = lineLength(in);
+        if (length < 0) {
             return INCOMPLETE;
         }
         return switch (type) {
-            case '+' -> new Status(line);
-            case '-' -> new ErrorReply(line);
-            case ':' -> parseLong(line);
-            case '$' -> readString(in, parseLong(line));
-            default -> readList(in, parseLong(line), depth);
+            case '+' -> new Status(readText(in, length));
+            case '-' -> new ErrorReply(readText(in, length));
+            case ':' -> readLong(in, length);
+            case '$' -> readString(in, readLong(in, length));
+            default -> readList(in, readLong(in, length), depth);
         };
     }
 
-    /** Returns null if the line is incomplete. */
-    private static String readLine(ByteBuffer in) {
+    /** Returns the bytes before the next line end, or -1 if the line is incomplete. */
+    private static int lineLength(ByteBuffer in) {
         for (int i = in.position(); i + 1 < in.limit(); i++) {
             if (in.get(i) == '\r') {
-                return readText(in, i - in.position());
+                return i - in.position();
             }
         }
-        return null;
+        return -1;
     }
 
     private static Object readString(ByteBuffer in, long length) {
@@ -158,12 +158,26 @@ final class Resp {
         return list;
     }
 
-    private static long parseLong(String line) throws ProtocolException {
-        try {
-            return Long.parseLong(line);
-        } catch (NumberFormatException e) {
+    /** Consumes a number and the line end. A String for each number and length would slow down every acquire. */
+    private static long readLong(ByteBuffer in, int length) throws ProtocolException {
+        int end = in.position() + length;
+        boolean negative = in.get(in.position()) == '-';
+        int start = negative ? in.position() + 1 : in.position();
+        if (start == end) {
             throw malformed();
         }
+
+        long number = 0;
+        for (int i = start; i < end; i++) {
+            int digit = in.get(i) - '0';
+            if (digit < 0 || digit > 9 || number > (Long.MAX_VALUE - digit) / 10) {
+                throw malformed();
+            }
+            number = number * 10 + digit;
+        }
+
+        in.position(end + 2);
+        return negative ? -number : number;
     }
 
     /** It quotes nothing, because a peer that echoes its input would put the password there. */
