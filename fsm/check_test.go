@@ -45,6 +45,9 @@ func (sem *semState) checkScheduling(now Time) error {
 	if !hasBacklog && (sem.nextToGrant() != nil || sem.stranded() != nil || sem.toPassOver() != nil) {
 		return errors.New("the next waiter could have been granted")
 	}
+	if sc := sem.rec.scheduler; !hasBacklog && sc != nil && len(sc.idle) > 0 && !sc.ranking.paced() {
+		return errors.New("an idle group is remembered, but no bucket is scarce")
+	}
 	return nil
 }
 
@@ -195,6 +198,9 @@ func (s *State) checkScheduler(sem *semState) error {
 	sc := sem.rec.scheduler
 	if sc == nil {
 		return nil
+	}
+	if !sc.ranking.valid(&sc.throttle, s.now) {
+		return fmt.Errorf("ranking %+v with throttle %+v", sc.ranking.storedRanking, sc.throttle)
 	}
 	places := map[place]int{}
 	var weight int64

@@ -110,7 +110,7 @@ func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
 	}
 	change(g)
 
-	if g.unused(s.now) && sc.canForget(g, s.now) {
+	if g.unused(s.now) && !sc.ranking.isAhead(g) {
 		sc.byName.delete(name)
 		sc.groups.Delete(g.id)
 		s.countMemory(sem, -sizeOfGroup(name))

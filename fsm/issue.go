@@ -16,11 +16,11 @@ func (s *State) charge(sem *semState, groupName string, permits, cost int64, sor
 		return
 	}
 	sc := s.mutableScheduler(sem)
-	if sc.ranking.paced {
+	if sc.throttle.hasBucket() {
 		sc.throttle.take(s.now, cost)
-		if g := sc.ranking.toReadmit(sem.available()); g != nil {
-			s.updateGroup(sem, g.name, sc.ranking.admit)
-		}
+	}
+	if g := sc.ranking.toReadmit(sem.available()); g != nil {
+		s.updateGroup(sem, g.name, sc.ranking.admit)
 	}
 
 	s.updateGroup(sem, groupName, func(g *group) {
@@ -32,8 +32,8 @@ func (s *State) charge(sem *semState, groupName string, permits, cost int64, sor
 		if g.throttle.hasBucket() {
 			g.throttle.take(s.now, cost)
 		}
-		if sc.ranking.paced {
-			sc.ranking.charge(g, sc.throttle.price(cost), g.queue.Len() == 0)
+		if sc.ranking.paced() {
+			sc.ranking.charge(g, sc.ranking.price(&sc.throttle, cost), g.queue.Len() == 0)
 		}
 	})
 }

@@ -123,7 +123,7 @@ func (m *model) updateRound(s *modelSem) {
 		s.rank(g)
 		wasIdle := g.idle
 		g.idle = !waits && row.InUse == 0 && !g.configured()
-		if g.idle && !wasIdle && !m.remembers(s, g) {
+		if g.idle && !wasIdle && !s.remembers(g) {
 			s.groups = without(s.groups, g)
 		} else if g.name != "" {
 			s.multiTenant = true
@@ -134,6 +134,9 @@ func (m *model) updateRound(s *modelSem) {
 // next returns the waiter that is served next, if the groups take turns in the given order.
 func (s *modelSem) next(round []string) *modelWaiter {
 	g := cmp.Or(s.firstByTime(round), s.firstByShare(round))
+	if early := s.firstByShare(round); early != nil && !s.crowds(early) && early.virtual.era < s.virtual.era {
+		g = early
+	}
 	if g == nil {
 		return nil
 	}

@@ -19,10 +19,6 @@ func (t *modelThrottle) ready() int64 {
 
 func (t *modelThrottle) full() int64 { return int64(max(t.rate.fullAt(), t.budget.fullAt())) }
 
-func (t *modelThrottle) paced() bool { return t.rate.on() || t.budget.on() }
-
-func (t *modelThrottle) price(cost int64) int64 { return max(t.rate.price(1), t.budget.price(cost)) }
-
 func (t *modelThrottle) update(now int64) { t.closed = t.ready() > now }
 
 func (t *modelThrottle) configure(now int64, rate, budget semaphore.OptionalRate) {
@@ -38,9 +34,56 @@ func (m *model) configureThrottle(s *modelSem) {
 		return
 	}
 	s.throttle.configure(m.now, s.set.Rate, s.set.Budget)
-	if muchFaster(before.rate, s.throttle.rate) || muchFaster(before.budget, s.throttle.budget) {
-		s.virtual = virtualTime{era: s.virtual.era + 1}
+	if (s.scarce.rate && muchFaster(before.rate, s.throttle.rate)) || (s.scarce.budget && muchFaster(before.budget, s.throttle.budget)) {
+		s.restartRanking()
 	}
+}
+
+func (s *modelSem) restartRanking() {
+	s.virtual = virtualTime{era: s.virtual.era + 1}
+	s.scarce = modelScarcity{}
+}
+
+// modelScarcity says which buckets have held back a waiter in this era.
+type modelScarcity struct {
+	rate, budget bool
+	budgetSince  int64
+}
+
+// noteScarcity is called with the next waiter, or nil, when no more can be granted.
+func (m *model) noteScarcity(s *modelSem, w *modelWaiter) {
+	t := &s.throttle
+	if w == nil || w.permits > s.room(w.capacity) || t.pausedUntil == t.ready() {
+		return
+	}
+	if !s.paced() {
+		s.restartRanking()
+	}
+	if t.rate.readyAt() >= t.budget.readyAt() {
+		s.scarce.rate = true
+	} else if !s.scarce.budget {
+		s.scarce.budget = true
+		s.scarce.budgetSince = m.now
+	}
+}
+
+func (s *modelSem) paced() bool { return s.scarce.rate || s.scarce.budget }
+
+// scarceBuckets returns a throttle in which the other buckets are off.
+func (s *modelSem) scarceBuckets() *modelThrottle {
+	t := new(modelThrottle)
+	if s.scarce.rate {
+		t.rate = s.throttle.rate
+	}
+	if s.scarce.budget {
+		t.budget = s.throttle.budget
+	}
+	return t
+}
+
+func (s *modelSem) price(cost int64) int64 {
+	t := s.scarceBuckets()
+	return max(t.rate.price(1), t.budget.price(cost))
 }
 
 func (s *modelSem) eligible(g *modelGroup) bool {
@@ -52,7 +95,7 @@ func (s *modelSem) eligible(g *modelGroup) bool {
 func (s *modelSem) rank(g *modelGroup) {
 	eligible := s.eligible(g)
 	if eligible && !g.ranked {
-		g.passedOver = !s.throttle.paced()
+		g.passedOver = !s.paced()
 		if !g.passedOver {
 			g.virtual = later(g.virtual, s.virtual)
 		}
@@ -64,7 +107,7 @@ func (s *modelSem) free() int64 { return s.room(0) }
 
 func (s *modelSem) crowds(g *modelGroup) bool {
 	row := s.row(g.name)
-	return !s.throttle.paced() || row.InUse/row.Weight >= s.free()
+	return !s.paced() || row.InUse/row.Weight >= s.free()
 }
 
 // firstByTime returns the eligible group with the lowest virtual time that is not passed over, or nil.
@@ -109,7 +152,7 @@ func (m *model) charge(s *modelSem, g *modelGroup, cost int64) {
 	}
 	s.groupsFull = max(s.groupsFull, g.throttle.full())
 	s.counters.CostTotal += s.counted(g, cost)
-	if !s.throttle.paced() {
+	if !s.paced() {
 		return
 	}
 
@@ -119,18 +162,22 @@ func (m *model) charge(s *modelSem, g *modelGroup, cost int64) {
 	if !g.ranked || g.passedOver || g.virtual.era != s.virtual.era {
 		g.virtual = later(g.virtual, s.virtual)
 	}
-	price := s.throttle.price(cost)
+	price := s.price(cost)
 	if len(s.queueOf(g.name)) == 0 {
-		var weights int64
-		for _, other := range s.groups {
-			if other.ranked || other == g {
-				weights += max(1, other.weight.Value)
-			}
-		}
-		s.virtual.nanos += price / (4 * weights)
+		s.virtual = s.virtual.advance(price, 3*s.weightWith(g))
 	}
 	s.virtual = later(s.virtual, g.virtual)
 	g.virtual.nanos += price / max(1, g.weight.Value)
+}
+
+// weightWith returns the total weight of g and the eligible groups.
+func (s *modelSem) weightWith(g *modelGroup) (weight int64) {
+	for _, other := range s.groups {
+		if other.ranked || other == g {
+			weight += max(1, other.weight.Value)
+		}
+	}
+	return weight
 }
 
 func (m *model) settle(s *modelSem, granted *modelGrant, cost int64) {
@@ -152,9 +199,15 @@ func (m *model) settle(s *modelSem, granted *modelGrant, cost int64) {
 	s.groupsFull = max(s.groupsFull, g.throttle.full())
 	s.counters.CostTotal = max(0, s.counters.CostTotal+s.counted(g, cost)-s.counted(g, granted.cost))
 
-	difference := s.throttle.price(shared) - s.throttle.price(granted.cost)
+	difference := s.price(shared) - s.price(granted.cost)
+	if granted.granted <= s.scarce.budgetSince {
+		difference = max(0, difference)
+	}
 	if difference > 0 && (!g.ranked || g.passedOver) {
 		g.virtual = later(g.virtual, s.virtual)
+	}
+	if difference > 0 && len(s.queueOf(g.name)) == 0 {
+		s.virtual = s.virtual.advance(difference, s.weightWith(g))
 	}
 	g.virtual.nanos += difference / max(1, g.weight.Value)
 }
@@ -170,12 +223,10 @@ func (s *modelSem) counted(g *modelGroup, cost int64) (counted int64) {
 	return counted
 }
 
-func (m *model) remembers(s *modelSem, g *modelGroup) bool {
-	return s.virtual.before(g.virtual) && (s.throttle.closed || s.throttle.full() > m.now)
-}
+func (s *modelSem) remembers(g *modelGroup) bool { return s.virtual.before(g.virtual) }
 
-func (m *model) forgetIdleGroups(s *modelSem) {
-	s.groups = slices.DeleteFunc(s.groups, func(g *modelGroup) bool { return g.idle && !m.remembers(s, g) })
+func (s *modelSem) forgetIdleGroups() {
+	s.groups = slices.DeleteFunc(s.groups, func(g *modelGroup) bool { return g.idle && !s.remembers(g) })
 }
 
 // throttleDeadlines offers the deadlines of the throttles of s to take, and reports whether there are any.
@@ -198,9 +249,9 @@ func (m *model) throttleDeadlines(s *modelSem, take func(when int64, what func()
 		found = true
 		take(s.throttle.ready(), func() { s.throttle.closed = false; m.serve(s) })
 	}
-	if !s.throttle.closed && slices.ContainsFunc(s.groups, func(g *modelGroup) bool { return g.idle }) {
+	if !s.throttle.closed && s.paced() {
 		found = true
-		take(s.throttle.full(), func() { m.serve(s) })
+		take(s.scarceBuckets().full(), func() { s.restartRanking(); m.serve(s) })
 	}
 	return found
 }

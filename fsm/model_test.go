@@ -53,6 +53,7 @@ type modelSem struct {
 	scheduled   bool // it has had a pause, a group setting or a rate
 	throttle    modelThrottle
 	virtual     virtualTime
+	scarce      modelScarcity
 	groupsFull  int64
 }
 
@@ -283,7 +284,8 @@ func (m *model) serve(s *modelSem) {
 			continue
 		}
 		if w == nil || !s.fits(w) {
-			m.forgetIdleGroups(s)
+			m.noteScarcity(s, w)
+			s.forgetIdleGroups()
 			return
 		}
 		m.dropWaiter(s, w, m.now, m.now)

@@ -11,23 +11,20 @@ package fsm
 // A rate or a budget is shared by start-time fair queuing (Goyal, Vin and Cheng, 1996):
 //
 //  3. The group with the lowest virtual time is first, and equal groups take turns.
-//  4. A grant adds its price / weight to the group's virtual time. The price is the time that the slower bucket needs
-//     to refill the grant.
+//  4. A grant adds its price / weight to the group's virtual time. The price is the time that the slower of the
+//     scarce buckets needs to refill the grant.
 //  5. A group that enters this order is raised to the ranking's own virtual time, so it cannot save up.
 //
 // The two are combined like this:
 //
 //  6. A group is crowding if its share is at least the number of free permits. It then moves to the order by share,
 //     which applies only while the order by time is empty. Without this, long calls would end up with all permits.
-//  7. Without a rate or budget, every group counts as crowding.
+//  7. While no bucket is scarce, every group counts as crowding, and virtual times are forgotten. A bucket is scarce from
+//     when it holds back a waiter until all scarce buckets are full. So one that is never reached changes nothing.
 //
 // Groups move lazily, so a grant takes O(log groups), amortized. See toPassOver and toReadmit.
 type ranking struct {
-	// now follows the virtual time of the groups that are served. It is the only field that snapshots contain.
-	// Invariant: it never decreases.
-	now virtualTime
-	// paced means that the semaphore has a rate or a budget.
-	paced bool
+	storedRanking
 
 	// Invariant: the heaps have the groups whose place is placeByTime and placeByShare.
 	byTime  heap[timeOrder]
@@ -56,6 +53,38 @@ func (g shareOrder) before(other shareOrder) bool {
 	return g.turn < other.turn
 }
 
+// paced reports whether the order by time applies.
+func (r *ranking) paced() bool { return r.rateScarce || r.budgetScarce }
+
+// price returns the time that the slower of the scarce buckets of t needs to refill a grant, in nanoseconds.
+func (r *ranking) price(t *throttle, cost int64) (price int64) {
+	if r.rateScarce {
+		price = t.rate.price(1)
+	}
+	if r.budgetScarce {
+		price = max(price, t.budget.price(cost))
+	}
+	return price
+}
+
+// refilledAt returns the time from which the scarce buckets of t are full.
+func (r *ranking) refilledAt(t *throttle) (when Time) {
+	if r.rateScarce {
+		when = t.rate.fullAt()
+	}
+	if r.budgetScarce {
+		when = max(when, t.budget.fullAt())
+	}
+	return when
+}
+
+// valid reports whether a ranking from a snapshot keeps its invariants. t is the semaphore's throttle.
+func (r *storedRanking) valid(t *throttle, now Time) bool {
+	lacksRate := r.rateScarce && !t.rate.on()
+	lacksBudget := r.budgetScarce && !t.budget.on()
+	return !lacksRate && !lacksBudget && r.budgetScarceSince <= now
+}
+
 // add inserts a group whose place is placeByTime or placeByShare. The group must not change until it is removed.
 func (r *ranking) add(g *group) {
 	r.weight += g.effectiveWeight()
@@ -77,7 +106,7 @@ func (r *ranking) remove(g *group) {
 
 // admit chooses the place of a group that has become eligible, or is no longer crowding. It does not add the group.
 func (r *ranking) admit(g *group) {
-	if !r.paced {
+	if !r.paced() {
 		g.place = placeByShare
 		return
 	}
@@ -85,9 +114,12 @@ func (r *ranking) admit(g *group) {
 	r.raise(g)
 }
 
+// isAhead reports whether g would be ranked after a new group, so that it cannot be forgotten yet.
+func (r *ranking) isAhead(g *group) bool { return r.now.before(g.virtual) }
+
 func (r *ranking) raise(g *group) { g.virtual = later(g.virtual, r.now) }
 
-func (r *ranking) crowding(g *group, free int64) bool { return !r.paced || g.share() >= free }
+func (r *ranking) crowding(g *group, free int64) bool { return !r.paced() || g.share() >= free }
 
 // toPassOver returns a group that must move to the order by share before first is valid, or nil.
 func (r *ranking) toPassOver(free int64) *group {
@@ -106,8 +138,21 @@ func (r *ranking) toReadmit(free int64) *group {
 	return r.byShare[0].group
 }
 
+// earlyWaiter returns the next group that has waited since before a bucket became scarce, or nil. Such groups are at
+// the start of the era, and so before all others. Moving them all to the order by time would take too long.
+func (r *ranking) earlyWaiter(free int64) *group {
+	g := r.toReadmit(free)
+	if g == nil || g.virtual.era == r.now.era {
+		return nil
+	}
+	return g
+}
+
 // first returns the group that gets the next grant, or nil if there is none.
-func (r *ranking) first() *group {
+func (r *ranking) first(free int64) *group {
+	if g := r.earlyWaiter(free); g != nil {
+		return g
+	}
 	if len(r.byTime) > 0 {
 		return r.byTime[0].group
 	}
@@ -119,10 +164,16 @@ func (r *ranking) first() *group {
 
 // wouldBeFirst reports whether g would be first if it were eligible. It may change g, which must be a copy.
 func (r *ranking) wouldBeFirst(g *group, free int64) bool {
+	if early := r.earlyWaiter(free); early != nil {
+		return early.id == g.id
+	}
 	if !g.ranked() {
 		r.admit(g)
 	}
-	if g.place == placeByTime && !r.crowding(g, free) {
+
+	// Only a request with a higher CAPACITY can fit while no permit is free. No group is passed over then.
+	passedOver := free > 0 && r.crowding(g, free)
+	if g.place == placeByTime && !passedOver {
 		return len(r.byTime) == 0 || !r.byTime[0].before(timeOrder{g})
 	}
 	if len(r.byTime) > 0 {
@@ -140,16 +191,17 @@ func (r *ranking) charge(g *group, price int64, last bool) {
 
 	// If every group leaves after one grant, no group that is served is ever ahead of r.now. So r.now must also move
 	// by itself, or a stream of new groups would starve a group that has been served before. But it must not do so at
-	// every grant: refunds do not take it back, so it would run away from the groups that keep waiting.
+	// every grant: refunds do not take it back, so it would run away from the groups that keep waiting. For the
+	// same reason, only a part of an estimate counts. A third gives such groups about half of an equal share or more.
 	if last {
-		const damping = 4
+		const damping = 3
 		r.now = r.now.advance(price, damping*(r.weight+g.effectiveWeight()))
 	}
 	r.now = later(r.now, g.virtual)
 	g.virtual = g.virtual.advance(price, g.effectiveWeight())
 
 	if r.now.nanos > maxVirtualNanos {
-		r.startEra()
+		r.restart()
 	}
 }
 
@@ -158,15 +210,23 @@ func (r *ranking) settle(g *group, difference int64) {
 	if difference > 0 && g.place != placeByTime {
 		r.raise(g) // otherwise the next raise would forgive the charge
 	}
+
+	// As in charge, or r.now would stand still if new groups estimate too little. A real cost is final, so it counts in full.
+	if difference > 0 && g.queue.Len() == 0 {
+		r.now = r.now.advance(difference, r.weight+g.effectiveWeight())
+	}
 	g.virtual = g.virtual.add(difference / g.effectiveWeight())
 }
 
 // maxVirtualNanos ends an era long before the virtual times of groups could overflow.
 const maxVirtualNanos = 1 << 62
 
-// startEra forgets who is ahead, in constant time. Each group starts again from the ranking's virtual time when it is
-// next admitted or served.
-func (r *ranking) startEra() { r.now = virtualTime{era: r.now.era + 1} }
+// restart ends the scarcity of both buckets and forgets who is ahead, in constant time. Each group starts again from the
+// ranking's virtual time when it is next admitted or served.
+//
+// The buckets do not stop being scarce one by one. A small one would come and go between a grant and its settlement,
+// which would then have different prices.
+func (r *ranking) restart() { r.storedRanking = storedRanking{now: virtualTime{era: r.now.era + 1}} }
 
 func (t virtualTime) before(other virtualTime) bool {
 	if t.era != other.era {

@@ -9,6 +9,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
+func pacedRanking() *ranking { return &ranking{storedRanking: storedRanking{budgetScarce: true}} }
+
 // join adds a waiting group to r.
 func join(r *ranking, name string, weight, held int64) *group {
 	g := &group{held: held, index: notInHeap}
@@ -24,7 +26,7 @@ func join(r *ranking, name string, weight, held int64) *group {
 func serveInOrder(r *ranking, grants int, prices map[string]int64) string {
 	var order strings.Builder
 	for range grants {
-		g := r.first()
+		g := r.first(1)
 		r.remove(g)
 		r.charge(g, prices[g.name], false)
 		r.add(g)
@@ -41,7 +43,7 @@ func wantOrder(t *testing.T, got, want string) {
 }
 
 func TestRankingSharesByPriceAndWeight(t *testing.T) {
-	r := &ranking{paced: true}
+	r := pacedRanking()
 	join(r, "a", 1, 0)
 	join(r, "b", 1, 0)
 	join(r, "c", 2, 0)
@@ -50,7 +52,7 @@ func TestRankingSharesByPriceAndWeight(t *testing.T) {
 
 // A token of a budget of 10^9 a minute has a price of 60 ns, which is less than the largest weight.
 func TestRankingChargesForATinyPrice(t *testing.T) {
-	r := &ranking{paced: true}
+	r := pacedRanking()
 	join(r, "a", semaphore.MaxWeight, 0)
 	join(r, "b", 1, 0)
 	order := serveInOrder(r, 200, map[string]int64{"a": 60, "b": 60})
@@ -66,7 +68,7 @@ func TestRankingChargesForATinyPrice(t *testing.T) {
 }
 
 func TestRankingGivesALateGroupNoCredit(t *testing.T) {
-	r := &ranking{paced: true}
+	r := pacedRanking()
 	prices := map[string]int64{"a": 10, "b": 10}
 	join(r, "a", 1, 0)
 	serveInOrder(r, 100, prices)
@@ -75,7 +77,7 @@ func TestRankingGivesALateGroupNoCredit(t *testing.T) {
 }
 
 func TestRankingLetsAWaitingGroupKeepItsRefund(t *testing.T) {
-	r := &ranking{paced: true}
+	r := pacedRanking()
 	prices := map[string]int64{"a": 10, "b": 10}
 	join(r, "a", 1, 0)
 	b := join(r, "b", 1, 0)
@@ -87,7 +89,7 @@ func TestRankingLetsAWaitingGroupKeepItsRefund(t *testing.T) {
 }
 
 func TestRankingPassesOverACrowdingGroup(t *testing.T) {
-	r := &ranking{paced: true}
+	r := pacedRanking()
 	a := join(r, "a", 2, 7)
 	if r.toPassOver(4) != nil || r.toPassOver(3) != a {
 		t.Fatal("a share of 3 must crowd 3 free permits, but not 4")
@@ -95,16 +97,16 @@ func TestRankingPassesOverACrowdingGroup(t *testing.T) {
 	r.remove(a)
 	a.place = placeByShare
 	r.add(a)
-	if r.first() != a || r.toReadmit(3) != nil || r.toReadmit(4) != a {
+	if r.first(3) != a || r.toReadmit(3) != nil || r.toReadmit(4) != a {
 		t.Error("the group must be first while it is alone, and return at 4 free permits")
 	}
-	if b := join(r, "b", 1, 0); r.first() != b {
+	if b := join(r, "b", 1, 0); r.first(3) != b {
 		t.Error("a group that is not crowding must come first")
 	}
 }
 
 func TestRankingSurvivesTheOverflowOfVirtualTime(t *testing.T) {
-	r := &ranking{paced: true}
+	r := pacedRanking()
 	prices := map[string]int64{"a": int64(semaphore.MaxPeriod), "b": int64(semaphore.MaxPeriod)}
 	join(r, "a", 1, 0)
 	join(r, "b", 1, 0)
@@ -118,7 +120,7 @@ func TestPassingOverManyGroupsIsSpreadOverEntries(t *testing.T) {
 	const groups = 3 * stepsPerEntry
 	n := newNode(t)
 	rate := semaphore.Settings{Rate: semaphore.NewRate(1, time.Hour, groups)}
-	applyAll(t, n.s, 0, semaphore.Create{Key: "k", Capacity: groups, Settings: rate})
+	applyAll(t, n.s, 0, semaphore.Create{Key: "k", Capacity: groups + 1, Settings: rate})
 	for _, prefix := range []string{"holds ", "waits "} {
 		applyAll(t, n.s, 0, times(groups, func(i int) []semaphore.Request {
 			return []semaphore.Request{inGroup(fmt.Sprint(i), fmt.Sprint(prefix, i))}
@@ -127,7 +129,7 @@ func TestPassingOverManyGroupsIsSpreadOverEntries(t *testing.T) {
 
 	// Without the rate, all groups have to move to the order by share before the next grant.
 	off := semaphore.Settings{Rate: semaphore.NewRate(0, 0, 0)}
-	n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(groups + 1), Settings: off})
+	n.at(0, semaphore.Resize{Key: "k", Settings: off})
 	entries := 1
 	for ; n.hasBacklog(); entries++ {
 		n.at(0)

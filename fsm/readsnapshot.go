@@ -212,7 +212,7 @@ func (in *snapshotReader) readSemaphore() error {
 		sc := newScheduler()
 		sc.storedScheduler = h.scheduler.storedScheduler
 		sc.defaults = policyOf(h.settings).defaults
-		sc.ranking = ranking{now: h.scheduler.virtual, paced: sc.throttle.hasBucket()}
+		sc.ranking.storedRanking = h.scheduler.ranking
 		sem.rec.scheduler = sc
 		in.state.countMemory(sem, schedulerBytes)
 	}
@@ -259,6 +259,9 @@ func (s *State) checkHeader(h *semaphoreHeader) error {
 	t := &h.scheduler.throttle
 	if !t.valid(s.now) || t.rate.limit != h.settings.Rate || t.budget.limit != h.settings.Budget {
 		return errors.New("invalid throttle")
+	}
+	if !h.scheduler.ranking.valid(t, s.now) {
+		return errors.New("invalid ranking")
 	}
 	return nil
 }

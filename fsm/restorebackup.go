@@ -281,7 +281,7 @@ func (s *State) restoreSemaphore(h *semaphoreHeader) error {
 	if h.scheduler != nil {
 		sc := s.mutableScheduler(sem)
 		sc.multiTenant = h.scheduler.multiTenant
-		sc.throttle = h.scheduler.throttle
+		sc.throttle = h.scheduler.throttle // but not the ranking: without waiters, no bucket is scarce
 	}
 	s.schedule(sem)
 	return nil

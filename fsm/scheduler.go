@@ -17,7 +17,7 @@ import (
 // With one group and no throttle, these rules amount to a single queue. So a semaphore gets a scheduler only when it
 // first needs one, and is called plain until then. testdata/groups.txt and testdata/shares.txt have examples.
 type scheduler struct {
-	// Written to snapshots, as is ranking.now.
+	// Written to snapshots, as is ranking.storedRanking.
 
 	storedScheduler
 	groups btree.Map[uint64, storedGroup] // by ID
@@ -56,7 +56,9 @@ func (g wakeOrder) before(other wakeOrder) bool {
 const smallDegree = 8
 
 func newScheduler() *scheduler {
-	return &scheduler{groups: *btree.NewMap[uint64, storedGroup](smallDegree)}
+	sc := &scheduler{groups: *btree.NewMap[uint64, storedGroup](smallDegree)}
+	sc.ranking.restart() // a new group, whose virtual time is zero, must be of an earlier era
+	return sc
 }
 
 // mutableScheduler returns the scheduler of sem for modification, and creates it if needed.
@@ -151,20 +153,13 @@ func (sc *scheduler) untrack(g *group) {
 	}
 }
 
-// canForget reports whether an unused group no longer matters: it is not ahead of the others, or the buckets are full,
-// which means that nobody competes for them.
-func (sc *scheduler) canForget(g *group, now Time) bool {
-	ahead := sc.ranking.now.before(g.virtual)
-	return !ahead || (!sc.throttle.closed && sc.throttle.fullAt() <= now)
-}
-
-// deadline returns when a throttle opens or a group can be forgotten, or never.
+// deadline returns when a throttle opens, the scarce buckets are full or a group wakes, or never.
 func (sc *scheduler) deadline() Time {
 	when := never
 	if sc.throttle.closed {
 		when = sc.throttle.readyAt()
-	} else if len(sc.idle) > 0 {
-		when = sc.throttle.fullAt()
+	} else if sc.ranking.paced() {
+		when = sc.ranking.refilledAt(&sc.throttle)
 	}
 	if len(sc.asleep) > 0 {
 		when = min(when, sc.asleep[0].wakesAt())
@@ -182,16 +177,44 @@ func (s *State) expireScheduler(sem *semState, when Time) {
 	case sc.throttle.closed:
 		sc.throttle.refresh(s.now)
 	default:
-		s.refreshGroup(sem, sc.idle[0].name)
+		sc.ranking.restart()
 	}
 }
 
-// forgetIdleGroups deletes the idle groups that no longer matter, as far as its steps allow.
-func (s *State) forgetIdleGroups(sem *semState) {
-	for s.steps > 0 {
+// startScarcity marks a bucket as scarce if the next waiter has free permits, and waits for that bucket. A bucket that
+// is ready before the other one, or before the end of a pause, delays nobody.
+func (s *State) startScarcity(sem *semState) {
+	if !sem.throttled() {
+		return
+	}
+	w := sem.nextWaiter()
+	if w == nil || w.permits > sem.availableFor(w.capacity) {
+		return
+	}
+
+	sc := s.mutableScheduler(sem)
+	switch sc.throttle.readyAt() {
+	case sc.throttle.pausedUntil:
+		return
+	case sc.throttle.rate.readyAt():
+		sc.ranking.rateScarce = true
+	default:
+		if !sc.ranking.budgetScarce {
+			sc.ranking.budgetScarceSince = s.now
+		}
+		sc.ranking.budgetScarce = true
+	}
+}
+
+// forgetIdleGroups deletes the idle groups that are no longer ahead. It reports whether it has run out of steps.
+func (s *State) forgetIdleGroups(sem *semState) (unfinished bool) {
+	for {
 		sc := sem.rec.scheduler // refreshGroup may replace it
-		if sc == nil || len(sc.idle) == 0 || !sc.canForget(sc.idle[0].group, s.now) {
-			return
+		if sc == nil || len(sc.idle) == 0 || sc.ranking.isAhead(sc.idle[0].group) {
+			return false
+		}
+		if s.steps <= 0 {
+			return true
 		}
 		s.steps--
 		s.refreshGroup(sem, sc.idle[0].name)
@@ -265,7 +288,7 @@ func (sem *semState) nextWaiter() *waiter {
 		_, first, _ := sem.rec.queue.Min()
 		return first
 	}
-	g := sc.ranking.first()
+	g := sc.ranking.first(sem.available())
 	if g == nil {
 		return nil
 	}
@@ -303,13 +326,7 @@ func (sem *semState) wouldBeNext(req *semaphore.Acquire, sortKey uint64) bool {
 	if g.throttle.closed || !sc.withinLimit(&g, req.Permits) {
 		return false
 	}
-
-	// Only a request with a higher CAPACITY can fit while no permit is free. No group is passed over then.
-	free := sem.available()
-	if free == 0 {
-		free = math.MaxInt64
-	}
-	return sc.ranking.wouldBeFirst(&g, free)
+	return sc.ranking.wouldBeFirst(&g, sem.available())
 }
 
 // queueOf returns the waiters of a group by sort key. It may return nil if there are none.

@@ -74,9 +74,9 @@ func (a *auditor) beforeGrant(s *modelSem, g *modelGrant, permits, now int64) {
 	groupRate, groupBudget := s.buckets(s.group(group))
 	a.spend(bucketName{false, true, group}, groupRate, 1, now)
 	a.spend(bucketName{true, true, group}, groupBudget, g.cost, now)
-	if s.throttle.paced() {
+	if s.paced() {
 		clear(a.passed)
-		return // shares of a rate are an aim, which the simulations check
+		return // shares of a scarce bucket are an aim, which the simulations check
 	}
 
 	var weights int64

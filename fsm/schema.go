@@ -415,7 +415,21 @@ type storedWaiter struct {
 // schedulerMessage is a scheduler in a snapshot, without its groups.
 type schedulerMessage struct {
 	storedScheduler `msg:",flatten"`
-	virtual         virtualTime `msg:"v"` // ranking.now
+	ranking         storedRanking `msg:"r"`
+}
+
+// storedRanking is the part of a ranking that cannot be derived from the groups.
+type storedRanking struct {
+	// now follows the virtual time of the groups that are served.
+	// Invariant: it never decreases.
+	now virtualTime `msg:"1"`
+
+	// A bucket of the semaphore is scarce from when it holds back a waiter until all scarce buckets are full.
+	// Invariant: a scarce bucket is on.
+	rateScarce   bool `msg:"2"`
+	budgetScarce bool `msg:"3"`
+	// budgetScarceSince is when budgetScarce was last set. The virtual times lack the estimates of older grants.
+	budgetScarceSince Time `msg:"4"`
 }
 
 // storedScheduler holds the scalar fields of a scheduler.
@@ -446,7 +460,7 @@ type bucket struct {
 	full  int64                  `msg:"2"` // when the bucket is full, in nanoseconds on the cluster clock
 }
 
-// virtualTime is a point in the order of fair queuing. Any time of a later era is later. See ranking.startEra.
+// virtualTime is a point in the order of fair queuing. Any time of a later era is later. See ranking.restart.
 type virtualTime struct {
 	era   uint64 `msg:"1"`
 	nanos int64  `msg:"2"`

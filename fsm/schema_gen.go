@@ -2195,8 +2195,8 @@ func packSchedulerMessage(b []byte, v *schedulerMessage) []byte {
 	if v.storedScheduler.groupsFullAt != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa14"), int64(v.storedScheduler.groupsFullAt))
 	}
-	if v.virtual != (virtualTime{}) {
-		b = packVirtualTime(m.key(b, "\xa1v"), &v.virtual)
+	if v.ranking != (storedRanking{}) {
+		b = packStoredRanking(m.key(b, "\xa1r"), &v.ranking)
 	}
 	return m.end(b)
 }
@@ -2212,8 +2212,8 @@ func unpackSchedulerMessage(u *unpacker) (v schedulerMessage) {
 			v.storedScheduler.multiTenant = u.bool()
 		case "4":
 			v.storedScheduler.groupsFullAt = Time(u.int64())
-		case "v":
-			v.virtual = unpackVirtualTime(u)
+		case "r":
+			v.ranking = unpackStoredRanking(u)
 		default:
 			u.unknown(key)
 		}
@@ -2733,6 +2733,41 @@ func unpackLoss(u *unpacker) (v loss) {
 			v.semaphoreID = u.uint64()
 		case "6":
 			v.sortKey = u.uint64()
+		default:
+			u.unknown(key)
+		}
+	}
+	return v
+}
+
+func packStoredRanking(b []byte, v *storedRanking) []byte {
+	b, m := beginMap(b)
+	if v.now != (virtualTime{}) {
+		b = packVirtualTime(m.key(b, "\xa11"), &v.now)
+	}
+	if v.rateScarce {
+		b = msgp.AppendBool(m.key(b, "\xa12"), v.rateScarce)
+	}
+	if v.budgetScarce {
+		b = msgp.AppendBool(m.key(b, "\xa13"), v.budgetScarce)
+	}
+	if v.budgetScarceSince != 0 {
+		b = msgp.AppendInt64(m.key(b, "\xa14"), int64(v.budgetScarceSince))
+	}
+	return m.end(b)
+}
+
+func unpackStoredRanking(u *unpacker) (v storedRanking) {
+	for range u.mapLen() {
+		switch key := u.key(); key {
+		case "1":
+			v.now = unpackVirtualTime(u)
+		case "2":
+			v.rateScarce = u.bool()
+		case "3":
+			v.budgetScarce = u.bool()
+		case "4":
+			v.budgetScarceSince = Time(u.int64())
 		default:
 			u.unknown(key)
 		}

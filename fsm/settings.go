@@ -39,20 +39,19 @@ func (s *State) setSettings(sem *semState, settings semaphore.Settings) {
 	before := sc.throttle
 	sc.defaults = p.defaults
 	sc.throttle.configure(s.now, p.rate, p.budget)
-	sc.ranking.paced = sc.throttle.hasBucket()
 
 	// Virtual time is measured in refill time. After a change from one grant a day to 1,000 a second, a group that is
 	// one grant ahead would wait for a day. Small changes keep the order, because a controller may make them often.
-	if muchFaster(before.rate, sc.throttle.rate) || muchFaster(before.budget, sc.throttle.budget) {
-		sc.ranking.startEra()
+	r := &sc.ranking
+	fasterRate := r.rateScarce && muchFaster(before.rate, sc.throttle.rate)
+	fasterBudget := r.budgetScarce && muchFaster(before.budget, sc.throttle.budget)
+	if fasterRate || fasterBudget {
+		r.restart()
 	}
 }
 
-// muchFaster reports whether a bucket has been switched off, or now refills more than twice as fast.
+// muchFaster reports whether a bucket that was on has been switched off, or now refills more than twice as fast.
 func muchFaster(before, after bucket) bool {
-	if !before.on() {
-		return false
-	}
 	return !after.on() || after.refillTime(before.limit.Amount) < before.refillPeriod()/2
 }
 

@@ -34,7 +34,9 @@ type workload struct {
 	cost     semaphore.OptionalInt // stated at the release
 	hold     time.Duration
 	rest     time.Duration // between a release and the next call
+	until    time.Duration // if set, no call follows a release after this time
 	once     bool
+	rename   bool // each call is in a new group
 }
 
 type call struct {
@@ -67,6 +69,9 @@ func (sim *simulation) start(when time.Duration, workers int, w workload) {
 			sim.calls++
 			request := inGroup(w.group, fmt.Sprint(sim.calls))
 			request.Cost = w.estimate
+			if w.rename {
+				request.Group += request.Holder
+			}
 			sim.waiting[request.Holder] = call{workload: w, asked: sim.now}
 			sim.batch = append(sim.batch, request)
 		})
@@ -102,7 +107,9 @@ func (sim *simulation) applyEntry() {
 	result := mustApply(sim.t, rewind(sim.state), entryOf(Time(micros(sim.now)), sim.batch...), wantAll)
 	sim.batch = nil
 	sim.lastEntry = sim.now
-	sim.maxGroups = max(sim.maxGroups, sim.state.byName.get("k").rec.scheduler.groups.Len())
+	if sc := sim.state.byName.get("k").rec.scheduler; sc != nil {
+		sim.maxGroups = max(sim.maxGroups, sc.groups.Len())
+	}
 	for _, reply := range result.Batches[0].Replies {
 		sim.deliver(reply)
 	}
@@ -126,7 +133,7 @@ func (sim *simulation) deliver(reply semaphore.Reply) {
 
 	done := sim.now + simulatedNetwork + c.hold
 	sim.at(done, func() { sim.batch = append(sim.batch, semaphore.Release{Key: "k", Holder: g.Holder, Cost: c.cost}) })
-	if !c.once {
+	if !c.once && (c.until == 0 || done < c.until) {
 		sim.start(done+simulatedNetwork+c.rest, 1, c.workload)
 	}
 }
@@ -276,13 +283,159 @@ func TestSimulatedTenantsBesideAFlood(t *testing.T) {
 	sim.want("longest wait in ms", slices.Max(waits), 0, 30_000)
 }
 
-// If the rate is not the limit, groups must share the permits. By virtual time alone, long calls would hold nearly all.
-func TestSimulatedCapacityIsSharedUnderARate(t *testing.T) {
-	sim := newSimulation(t, 10, withRate(1000, time.Second))
-	sim.start(0, 30, workload{group: "long", hold: 3 * time.Second})
+// The rate is scarce here, and so are the permits. By virtual time alone, long calls would hold nearly all of them.
+func TestSimulatedLongCallsLeavePermitsForShortOnes(t *testing.T) {
+	sim := newSimulation(t, 20, semaphore.Settings{Rate: semaphore.NewRate(20, time.Second, 100)})
+	sim.start(0, 30, workload{group: "long", hold: 10 * time.Second})
 	sim.start(0, 30, workload{group: "short", hold: ms(100)})
-	sim.run(30 * time.Second)
-	sim.want("tenths of a permit that long calls hold", sim.count("long"), 40, 60)
+	sim.run(time.Minute)
+	sim.want("permits that long calls hold", sim.count("long")/6, 7, 12)
+	sim.want("short calls", sim.count("short"), 950, 1300)
+}
+
+// startRandomLoad adds groups with long and short calls, and with exact and wrong estimates of up to 3,000.
+func (sim *simulation) startRandomLoad(random *rand.Rand) {
+	upTo := func(limit time.Duration) time.Duration { return duration(random.Int64N(micros(limit))) }
+	for i := range 3 + random.IntN(8) {
+		cost := 1 + random.Int64N(1000)
+		estimates := []int64{1, cost, 3 * cost}
+		sim.start(upTo(time.Second), 1+random.IntN(8), workload{
+			group:    fmt.Sprint(i, "-"),
+			estimate: estimates[random.IntN(len(estimates))],
+			cost:     semaphore.SomeInt(cost),
+			hold:     ms(100) + upTo(time.Second),
+			rest:     upTo(ms(200)),
+			rename:   random.IntN(4) == 0,
+		})
+	}
+}
+
+func TestSimulatedUnreachedBucketChangesNothing(t *testing.T) {
+	type settings = semaphore.Settings
+	var (
+		scarceRate   = semaphore.NewRate(10, time.Second, 0)
+		scarceBudget = semaphore.NewBudget(5000, time.Second, 0)
+		// A fast bucket is nearly always full. A deep one never is, and refills more slowly than a scarce one.
+		fastRate   = semaphore.NewRate(1000, time.Second, 100)
+		fastBudget = semaphore.NewBudget(10_000_000, time.Second, 0)
+		deepRate   = semaphore.NewRate(5, time.Second, 10_000)
+		deepBudget = semaphore.NewBudget(3000, time.Second, 10_000_000)
+	)
+	cases := map[string]struct{ without, with settings }{
+		"rate":                        {with: settings{Rate: deepRate}},
+		"budget":                      {with: settings{Budget: deepBudget}},
+		"both":                        {with: settings{Rate: fastRate, Budget: fastBudget}},
+		"budget beside a scarce rate": {settings{Rate: scarceRate}, settings{Rate: scarceRate, Budget: deepBudget}},
+		"rate beside a scarce budget": {settings{Budget: scarceBudget}, settings{Rate: deepRate, Budget: scarceBudget}},
+	}
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(20) {
+				grants := func(limits settings) []call {
+					random := rand.New(rand.NewPCG(seed, 0))
+					sim := newSimulation(t, 1+random.Int64N(20), limits)
+					sim.startRandomLoad(random)
+					sim.run(10 * time.Second)
+					return sim.grants
+				}
+				if !slices.Equal(grants(c.with), grants(c.without)) {
+					t.Errorf("seed %d: the grants differ", seed)
+				}
+			}
+		})
+	}
+}
+
+// backlogBesideCustomers has 40 customers with one call at a time, and the group "batch" with two. Their 20 permits allow
+// 1,200,000 tokens a minute.
+func backlogBesideCustomers(t *testing.T, settings semaphore.Settings, estimate int64, rename bool) *simulation {
+	sim := newSimulation(t, 20, settings)
+	w := workload{group: "batch", estimate: estimate, cost: semaphore.SomeInt(4000), hold: 4 * time.Second}
+	sim.start(0, 2, w)
+
+	w.rename = rename
+	for i := range 40 {
+		w.group = fmt.Sprint(i, "-")
+		sim.start(time.Duration(i)*ms(200), 1, w)
+	}
+	return sim
+}
+
+func TestSimulatedBacklogUnderAnUnreachedBudget(t *testing.T) {
+	for _, estimate := range []int64{1, 4000} {
+		for _, rename := range []bool{false, true} {
+			sim := backlogBesideCustomers(t, withBudget(1_800_000, time.Minute), estimate, rename)
+			sim.run(90 * time.Second)
+			sim.want(fmt.Sprintf("grants of batch, estimate %d, one-time groups %t", estimate, rename), sim.count("batch"), 11, 14)
+		}
+	}
+}
+
+// This fails for low estimates unless a settlement advances the ranking's virtual time.
+func TestSimulatedBacklogUnderAScarceBudget(t *testing.T) {
+	for _, estimate := range []int64{1, 4000, 12_000} {
+		sim := backlogBesideCustomers(t, withBudget(1_152_000, time.Minute), estimate, true)
+		sim.run(10 * time.Minute)
+		equal := len(sim.grants) / 41
+		sim.want(fmt.Sprint("grants of batch, estimate ", estimate), sim.count("batch"), equal/2, 2*equal)
+	}
+}
+
+// With low estimates, calls start in waves. The budget fills during each wave, and is scarce after it.
+func TestSimulatedWaitersKeepTheirTurnWhenABucketBecomesScarce(t *testing.T) {
+	sim := newSimulation(t, 20, withBudget(600_000, time.Minute))
+	w := workload{group: "batch", estimate: 1, cost: semaphore.SomeInt(4000), hold: 4 * time.Second}
+	sim.start(0, 3, w)
+	for i := range 40 {
+		w.group = fmt.Sprint(i)
+		sim.start(0, 1, w)
+	}
+	sim.run(10 * time.Minute)
+	equal := len(sim.grants) / 41
+	sim.want("grants of batch", sim.count("batch"), equal/2, 2*equal)
+}
+
+func TestSimulatedLimitsTakeTurns(t *testing.T) {
+	const length = 30 * time.Second
+	phases := []struct {
+		limit   string
+		a, b    workload
+		percent int // of the grants, for a
+	}{
+		{"rate", workload{estimate: 40, hold: ms(200)}, workload{estimate: 10, hold: ms(20)}, 50},
+		{"budget", workload{estimate: 1200, hold: ms(20)}, workload{estimate: 400, hold: ms(200)}, 25},
+		{"capacity", workload{estimate: 40, hold: ms(600)}, workload{estimate: 10, hold: ms(1800)}, 75},
+	}
+	settings := withRate(50, time.Second)
+	settings.Budget = semaphore.NewBudget(10_000, time.Second, 0)
+	sim := newSimulation(t, 30, settings)
+
+	for _, i := range []int{0, 1, 2, 0, 2, 1, 0} { // each follows each
+		phase := phases[i]
+		phase.a.group = "a"
+		phase.b.group = "b"
+		end := sim.now + length
+		for _, w := range []workload{phase.a, phase.b} {
+			w.until = end
+			sim.start(sim.now, 20, w)
+		}
+
+		sim.run(sim.now + 5*time.Second) // until the calls of the previous phase have ended
+		sim.grants = nil
+		sim.run(end)
+		sim.want("percent for a, limited by the "+phase.limit, 100*sim.count("a")/len(sim.grants), phase.percent-5, phase.percent+5)
+	}
+}
+
+// The first call is granted before the budget is scarce, so its estimate is not in the group's virtual time.
+func TestSimulatedRefundOfAnEarlierGrantGivesNoCredit(t *testing.T) {
+	sim := newSimulation(t, 1000, withBudget(60_000, time.Minute))
+	sim.start(0, 1, workload{group: "a", estimate: 60_000, cost: semaphore.SomeInt(100), hold: time.Second, once: true})
+	for _, group := range []string{"b", "a"} {
+		sim.start(ms(1), 40, workload{group: group, estimate: 100, hold: ms(100)})
+	}
+	sim.run(20 * time.Second)
+	sim.want("percent for a", 100*sim.count("a")/len(sim.grants), 47, 53)
 }
 
 // This fails if every grant advances the ranking's virtual time. Refunds then leave the flood far behind it.
@@ -308,12 +461,12 @@ func TestSimulatedOneTimeGroupsStarveNobody(t *testing.T) {
 }
 
 func TestSimulatedLeadEndsWhenTheRateIsRaised(t *testing.T) {
-	sim := newSimulation(t, 1000, withRate(1, 24*time.Hour))
+	sim := newSimulation(t, 1000, withRate(1, time.Minute))
 	sim.start(0, 4, workload{group: "early"})
-	sim.start(time.Second, 4, workload{group: "late"})
-	sim.at(2*time.Second, func() {
+	sim.start(61*time.Second, 4, workload{group: "late"})
+	sim.at(62*time.Second, func() {
 		sim.batch = append(sim.batch, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(1000), Settings: withRate(20, time.Second)})
 	})
-	sim.run(12 * time.Second)
-	sim.want("grants of the group that was a day ahead", sim.count("early"), 95, 105)
+	sim.run(72 * time.Second)
+	sim.want("grants of the group that was a minute ahead", sim.count("early"), 95, 105)
 }

@@ -162,7 +162,7 @@ func headerOf(rec *record) semaphoreHeader {
 		h.waiters = rec.queue.Len()
 	}
 	if sc := rec.scheduler; sc != nil {
-		h.scheduler = &schedulerMessage{storedScheduler: sc.storedScheduler, virtual: sc.ranking.now}
+		h.scheduler = &schedulerMessage{storedScheduler: sc.storedScheduler, ranking: sc.ranking.storedRanking}
 		h.groups = sc.groups.Len()
 	}
 	return h

@@ -10,9 +10,6 @@ func (t *throttle) fullAt() Time { return max(t.rate.fullAt(), t.budget.fullAt()
 
 func (t *throttle) hasBucket() bool { return t.rate.on() || t.budget.on() }
 
-// price returns the time that the slower bucket needs to refill a grant, in nanoseconds.
-func (t *throttle) price(cost int64) int64 { return max(t.rate.price(1), t.budget.price(cost)) }
-
 // refresh closes or opens the throttle. Call it after any change, and at the deadline of a closed throttle.
 func (t *throttle) refresh(now Time) {
 	if t.pausedUntil <= now {
@@ -119,7 +116,12 @@ func (s *State) settle(sem *semState, granted *grant, cost int64) {
 	s.updateGroup(sem, granted.group(), func(g *group) {
 		shared := g.sharedCost(s.now, estimate, cost)
 		sc.throttle.settle(s.now, estimate, shared)
-		sc.ranking.settle(g, sc.throttle.price(shared)-sc.throttle.price(estimate))
+
+		// An estimate that the virtual time lacks is not refunded, or a huge one would put the group first for long.
+		difference := sc.ranking.price(&sc.throttle, shared) - sc.ranking.price(&sc.throttle, estimate)
+		if difference > 0 || granted.granted > sc.ranking.budgetScarceSince {
+			sc.ranking.settle(g, difference)
+		}
 
 		g.throttle.settle(s.now, estimate, cost)
 		s.countCost(sem, g, estimate, cost)

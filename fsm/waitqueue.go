@@ -89,7 +89,10 @@ func (s *State) updateWaiter(sem *semState, w *waiter, change func(w *waiter)) {
 // continues in the next entry.
 func (s *State) grantWaiters(sem *semState) {
 	unserved := s.serve(sem)
-	s.forgetIdleGroups(sem)
+	if !unserved {
+		s.startScarcity(sem)
+		unserved = s.forgetIdleGroups(sem)
+	}
 
 	if unserved != sem.rec.unserved {
 		s.mutable(sem).unserved = unserved
