@@ -8,7 +8,7 @@ package fsm
 // The work that is left over is the backlog. It consists of:
 //
 //   - deadlines that have passed (expiry.go),
-//   - waiters that fit, and queues that must be reviewed after a change of limits (waitqueue.go), and
+//   - waiters that fit, and queues and groups that must be reviewed after a change of limits (waitqueue.go), and
 //   - waiters of a lost process that are not marked yet (lostnode.go).
 //
 // A request never waits for the backlog. It works on that of its semaphore while it has steps, and is then executed.

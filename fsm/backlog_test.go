@@ -80,6 +80,58 @@ func TestLargeEventsAreSpreadOverEntries(t *testing.T) {
 	}
 }
 
+func TestSwitchingADefaultOffReturnsTheMemoryOfIdleGroups(t *testing.T) {
+	n := newNode(t)
+	n.limits.MaxMemory = 1 << 20
+	n.s.budgets = budgets{sweep: 256, requests: 256, eachRequest: 8}
+	daily := semaphore.Settings{GroupRate: semaphore.NewRate(1, 24*time.Hour, 0), Idle: semaphore.Some(time.Minute)}
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1, Settings: daily})
+	empty := n.s.Stats().Memory
+
+	n.at(0, times(1500, func(i int) []semaphore.Request {
+		return []semaphore.Request{semaphore.Acquire{Key: "k", Holder: "h", Group: fmt.Sprint(i), Permits: 1}, release("h")}
+	})...)
+	other := semaphore.Create{Key: "other", Capacity: 1, Settings: daily}
+	wantCode(t, n.at(0, other), semaphore.CodeOOM)
+
+	n.at(0, semaphore.Resize{Key: "k", Settings: semaphore.Settings{GroupRate: semaphore.NewRate(0, 0, 0)}})
+	for n.hasBacklog() {
+		n.at(0, Noop{})
+	}
+	if got := n.s.Stats().Memory; got != empty {
+		t.Errorf("%d bytes are in use, want %d as without groups", got, empty)
+	}
+	wantNil(t, n.at(0, other))
+
+	// The old buckets do not delay IDLE either.
+	wantCode(t, n.at(60_000, acquire("h", 1, 0, 0)), semaphore.CodeNoSem)
+}
+
+func TestSwitchingADefaultOffAndOnClearsDebts(t *testing.T) {
+	daily := func(amount int64) semaphore.Settings {
+		bucket := semaphore.NewRate(amount, 24*time.Hour, 1)
+		return semaphore.Settings{GroupRate: bucket, GroupBudget: bucket}
+	}
+	for name, steps := range map[string]budgets{"reviewed at once": defaultBudgets(), "not reviewed yet": {}} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			n.s.budgets = steps
+			spend := semaphore.Acquire{Key: "k", Holder: "h", Group: "g", Permits: 1, Cost: 850}
+			n.at(0, semaphore.Create{Key: "k", Capacity: 1, Settings: daily(1000)}, spend, release("h"))
+
+			n.at(0, semaphore.Resize{Key: "k", Settings: daily(0)}, semaphore.Resize{Key: "k", Settings: daily(1000)})
+			n.grant(n.at(0, spend))
+
+			// The review does not clear the new debt.
+			n.s.budgets = defaultBudgets()
+			n.at(0, release("h"))
+			if reply := n.at(0, spend)[0]; reply.WaitReason != semaphore.WaitGroupBudget {
+				t.Errorf("got %s, want a refusal for the group's budget", show(reply))
+			}
+		})
+	}
+}
+
 func TestGroupsWithADefaultBudgetComeAndGoInBoundedSteps(t *testing.T) {
 	const groups = 100_000
 	groupBudget := func(amount int64) semaphore.Settings {
@@ -99,11 +151,15 @@ func TestGroupsWithADefaultBudgetComeAndGoInBoundedSteps(t *testing.T) {
 		t.Fatalf("%d groups are remembered, want %d", got, groups)
 	}
 
-	// A new default visits none of them.
+	// A new default reaches all of them, a part in each entry.
 	n.at(0, semaphore.Resize{Key: "k", Settings: groupBudget(2000)})
+	entries := 1
+	for ; n.hasBacklog(); entries++ {
+		applyAll(t, n.s, 0, Noop{})
+	}
 	sc := n.s.byName.get("k").rec.scheduler
-	if n.hasBacklog() || !sc.isOutdated(sc.byName.get("0")) {
-		t.Error("the change has worked on the groups")
+	if entries < groups/stepsPerEntry || sc.isOutdated(sc.byName.get(fmt.Sprint(groups-1))) {
+		t.Errorf("the change took %d entries, want it to reach the last group in at least %d", entries, groups/stepsPerEntry)
 	}
 
 	// All buckets become full at the same time.

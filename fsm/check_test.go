@@ -29,6 +29,9 @@ func (sem *semState) checkScheduling(now Time) error {
 			if !sem.inItsPlace(sc.byName.get(stored.name), now) {
 				return fmt.Errorf("group %+v is in the wrong place", stored)
 			}
+			if !sc.reviewing && (sc.isOutdated(sc.byName.get(stored.name)) || stored.throttle.fullAt() > sc.groupsFullAt) {
+				return fmt.Errorf("the review has missed the group %+v", stored)
+			}
 		}
 	}
 

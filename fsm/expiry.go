@@ -64,12 +64,15 @@ func (sem *semState) bucketsFullAt() Time {
 	if sc == nil {
 		return 0
 	}
+	if sc.reviewing {
+		return never // not known yet
+	}
 	return max(sc.throttle.fullAt(), sc.groupsFullAt)
 }
 
 // dueAt returns when the sweep has to look at sem, or never.
 func (sem *semState) dueAt() Time {
-	if sem.rec.reviewing {
+	if sem.rec.reviewing || sem.reviewingGroups() {
 		return sem.rec.postponed // never in the future
 	}
 	_, when := sem.nextDeadline()
@@ -143,7 +146,12 @@ func (s *State) expireNext(sem *semState) (removed bool) {
 	kind, when := sem.nextDeadline()
 	if when > s.now {
 		// No deadline has passed, so sem is due only because of a review.
-		s.reviewNext(sem)
+		if sem.rec.reviewing {
+			s.reviewWaiters(sem)
+		}
+		if sem.reviewingGroups() {
+			s.reviewGroups(sem)
+		}
 		s.grantWaiters(sem)
 		return false
 	}

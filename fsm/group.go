@@ -85,7 +85,7 @@ func (g *group) head() *waiter {
 // updateGroup applies change to a group, and then moves the group to its place. It creates the group if needed, and
 // deletes it if change leaves it unused and it can be forgotten.
 //
-// The group first gets the current GROUPRATE and GROUPBUDGET. So a change of those need not visit all groups.
+// The group first gets the current GROUPRATE and GROUPBUDGET, in case their review has not reached it yet.
 //
 // A plain semaphore does not store its only group, "". For that group, updateGroup does not call change.
 func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
@@ -105,9 +105,7 @@ func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
 	shareBefore := g.share()
 	wasInRound := g.inRound()
 	sc.untrack(g)
-	if sc.isOutdated(g) {
-		g.throttle = sc.currentThrottle(g, s.now)
-	}
+	sc.catchUp(g, s.now)
 	change(g)
 
 	if g.unused(s.now) && !sc.ranking.isAhead(g) {
@@ -132,7 +130,28 @@ func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
 // refreshGroup moves or deletes a group after something outside it has changed.
 func (s *State) refreshGroup(sem *semState, name string) { s.updateGroup(sem, name, func(*group) {}) }
 
-// applyDefaults gives a group the current GROUPRATE and GROUPBUDGET, if they have changed since it was last used.
+// reviewGroups continues the review of the groups with a few of them.
+func (s *State) reviewGroups(sem *semState) {
+	s.steps--
+	sc := s.mutableScheduler(sem)
+
+	var page []*group
+	next := list(sc.groups.Ascend, sc.reviewed, itemsPerStep, func(stored storedGroup) {
+		page = append(page, sc.byName.get(stored.name))
+	})
+	sc.advanceReview(next)
+
+	for _, g := range page {
+		if sc.isOutdated(g) {
+			s.steps--
+			s.refreshGroup(sem, g.name)
+		} else {
+			sc.groupsFullAt = max(sc.groupsFullAt, g.throttle.fullAt())
+		}
+	}
+}
+
+// applyDefaults gives a group the current GROUPRATE and GROUPBUDGET, if their review has not reached it yet.
 func (s *State) applyDefaults(sem *semState, name string) {
 	g := sem.findGroup(name)
 	if g == nil || !sem.rec.scheduler.isOutdated(g) {

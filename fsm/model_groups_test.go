@@ -258,6 +258,9 @@ func (m *model) rejectTooLarge(s *modelSem) {
 		m.use(s, s.group(w.group))
 		s.rank(s.group(w.group))
 	}
+	for _, g := range s.groups {
+		m.use(s, g)
+	}
 	m.serve(s)
 }
 

@@ -234,13 +234,6 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	if s == nil {
 		return m.firstUse(t, q)
 	}
-	for _, g := range s.groups {
-		if g.name == q.Group && m.current(s, g) != g.throttle {
-			m.use(s, g)
-			m.serve(s)
-			break
-		}
-	}
 
 	if g := s.grant(q.Holder); g != nil {
 		return m.reacquire(t, s, g, q)
@@ -485,6 +478,9 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 		return code(semaphore.CodeOOM)
 	}
 	s.scheduled = s.scheduled || needsScheduler(set)
+	if set.GroupRate != s.set.GroupRate || set.GroupBudget != s.set.GroupBudget {
+		s.groupsFull = 0
+	}
 	s.set = set
 	if q.Capacity.Set {
 		s.capacity, s.fromClients = q.Capacity.Value, false

@@ -267,9 +267,7 @@ func (s *State) restoreSemaphore(h *semaphoreHeader) error {
 	// Forget all that concerns the waiters. They may have been the only users, so IDLE has to start again.
 	h.lastArrival = 0
 	h.unserved = false
-	h.reviewing = false
-	h.reviewed = 0
-	h.reviewAgain = false
+	h.endReview()
 	h.postponed = 0
 	h.unusedSince = s.now
 	if err := s.checkHeader(h); err != nil {
@@ -282,6 +280,7 @@ func (s *State) restoreSemaphore(h *semaphoreHeader) error {
 		sc := s.mutableScheduler(sem)
 		sc.multiTenant = h.scheduler.multiTenant
 		sc.throttle = h.scheduler.throttle // but not the ranking: without waiters, no bucket is scarce
+		sc.switchOffs = h.scheduler.switchOffs
 	}
 	s.schedule(sem)
 	return nil
@@ -319,6 +318,10 @@ func (s *State) restoreGroup(sem *semState, stored *storedGroup) error {
 	s.updateGroup(sem, stored.name, func(g *group) {
 		g.override = stored.override
 		g.throttle = stored.throttle
+
+		// The backup may have been taken during a review.
+		g.switchOffs = stored.switchOffs
+		sem.rec.scheduler.catchUp(g, s.now)
 	})
 	return nil
 }

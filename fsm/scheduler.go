@@ -250,19 +250,61 @@ func (sc *scheduler) buckets(g *group) (rate, budget semaphore.OptionalRate) {
 	return sc.defaults.rate.With(rate), sc.defaults.budget.With(budget)
 }
 
-// isOutdated reports whether a bucket of g has another setting than the one that applies to it.
+// setDefaults replaces the defaults for groups. A new GROUPRATE or GROUPBUDGET begins a review of the groups, because an
+// idle one would otherwise refill at the old pace, and keep its memory for that long.
+func (sc *scheduler) setDefaults(defaults groupDefaults) {
+	before := sc.defaults
+	sc.defaults = defaults
+
+	if before.rate.Set && !defaults.rate.Set {
+		sc.switchOffs.rate++
+	}
+	if before.budget.Set && !defaults.budget.Set {
+		sc.switchOffs.budget++
+	}
+	if before.rate == defaults.rate && before.budget == defaults.budget {
+		return
+	}
+
+	sc.groupsFullAt = 0
+	if sc.groups.Len() > 0 {
+		sc.beginReview()
+	}
+}
+
+// reviewingGroups reports whether a new GROUPRATE or GROUPBUDGET may not have reached all groups yet.
+func (sem *semState) reviewingGroups() bool {
+	return sem.rec.scheduler != nil && sem.rec.scheduler.reviewing
+}
+
+// isOutdated reports whether g has missed a change of a default that applies to one of its buckets.
 func (sc *scheduler) isOutdated(g *group) bool {
-	oldRate := !g.ownsRate && g.throttle.rate.limit != sc.defaults.rate
-	oldBudget := !g.ownsBudget && g.throttle.budget.limit != sc.defaults.budget
-	return oldRate || oldBudget
+	oldRate := g.throttle.rate.limit != sc.defaults.rate || g.switchOffs.rate != sc.switchOffs.rate
+	oldBudget := g.throttle.budget.limit != sc.defaults.budget || g.switchOffs.budget != sc.switchOffs.budget
+	return (oldRate && !g.ownsRate) || (oldBudget && !g.ownsBudget)
 }
 
 // currentThrottle returns the throttle that g gets if it is used now.
 func (sc *scheduler) currentThrottle(g *group, now Time) throttle {
 	current := g.throttle
+	if !g.ownsRate && g.switchOffs.rate != sc.switchOffs.rate {
+		current.rate = bucket{}
+	}
+	if !g.ownsBudget && g.switchOffs.budget != sc.switchOffs.budget {
+		current.budget = bucket{}
+	}
+
 	rate, budget := sc.buckets(g)
 	current.configure(now, rate, budget)
 	return current
+}
+
+// catchUp gives g the current GROUPRATE and GROUPBUDGET. g must not be tracked.
+func (sc *scheduler) catchUp(g *group, now Time) {
+	if sc.isOutdated(g) {
+		g.throttle = sc.currentThrottle(g, now)
+	}
+	g.switchOffs = sc.switchOffs
 }
 
 // withinLimit reports whether g may hold that many more permits.

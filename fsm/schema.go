@@ -292,14 +292,9 @@ type storedSemaphore struct {
 
 	// unserved means that State.grantWaiters has run out of steps, and that the sweep has to call it again.
 	unserved bool `msg:"10"`
-	// reviewing means that the limits have changed, and that the waiters with a sort key above reviewed have not been
-	// compared with them yet. See State.startReview.
+	// reviewProgress is that of the waiters, by sort key. See State.startReview.
 	// Invariant: a semaphore that is reviewing has waiters.
-	reviewing bool   `msg:"11"`
-	reviewed  uint64 `msg:"12"`
-	// reviewAgain means that the limits have changed again during the review, so another one must follow.
-	// Invariant: it is set only while reviewing.
-	reviewAgain bool `msg:"14"`
+	reviewProgress `msg:",flatten"`
 	// postponed is when the semaphore last used up a budget, or 0. See State.postpone.
 	// Invariant: it is not in the future.
 	postponed Time `msg:"13"`
@@ -438,9 +433,29 @@ type storedScheduler struct {
 	throttle    throttle `msg:"1"`
 	serial      uint64   `msg:"2"` // a counter that supplies both group IDs and turns; the last value assigned
 	multiTenant bool     `msg:"3"` // a named group has existed
-	// groupsFullAt delays IDLE. It never decreases, because finding the new maximum would mean visiting all groups.
-	// Invariant: the buckets of all groups are full by then.
-	groupsFullAt Time `msg:"4"`
+	// groupsFullAt delays IDLE. Only a review lowers it, because finding the new maximum means visiting all groups.
+	// Invariant: the buckets of all groups are full by then, except during a review.
+	groupsFullAt Time       `msg:"4"`
+	switchOffs   switchOffs `msg:"10"`
+	// reviewProgress is that of the groups, by ID. See scheduler.setDefaults.
+	reviewProgress `msg:",flatten"`
+}
+
+// reviewProgress says how far a change of limits has got through the waiters or the groups of a semaphore.
+type reviewProgress struct {
+	// reviewing means that the items with a key above reviewed have not been compared with the new limits yet.
+	reviewing bool   `msg:"11"`
+	reviewed  uint64 `msg:"12"`
+	// reviewAgain means that the limits have changed again during the review, so another one must follow.
+	// Invariant: it is set only while reviewing.
+	reviewAgain bool `msg:"14"`
+}
+
+// switchOffs counts how often GROUPRATE and GROUPBUDGET were switched off. That clears the debt of a group, even if the
+// setting is on again before the review reaches the group.
+type switchOffs struct {
+	rate   uint64 `msg:"1"`
+	budget uint64 `msg:"2"`
 }
 
 // throttle decides when a semaphore or a group may have its next grant. See throttle.go.
@@ -479,8 +494,10 @@ type storedGroup struct {
 	// taken is the number of permits that the group was granted since it got its current turn.
 	taken int64 `msg:"4"`
 	// throttle is the group's rate, budget and pause. A bucket that the override does not claim has the semaphore's
-	// GROUPRATE or GROUPBUDGET, as of the last time that the group was used.
+	// GROUPRATE or GROUPBUDGET, or an earlier one until the review of the groups reaches it.
 	throttle throttle `msg:"7"`
+	// switchOffs are those of the scheduler, as of the last update of the group.
+	switchOffs switchOffs `msg:"12"`
 	// virtual measures how much of the semaphore's rate and budget the group has had. See ranking.
 	// Invariant: its era is not after that of the ranking.
 	virtual virtualTime `msg:"8"`

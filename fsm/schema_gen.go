@@ -456,14 +456,14 @@ func packSemaphoreHeader(b []byte, v *semaphoreHeader) []byte {
 	if v.storedSemaphore.unserved {
 		b = msgp.AppendBool(m.key(b, "\xa210"), v.storedSemaphore.unserved)
 	}
-	if v.storedSemaphore.reviewing {
-		b = msgp.AppendBool(m.key(b, "\xa211"), v.storedSemaphore.reviewing)
+	if v.storedSemaphore.reviewProgress.reviewing {
+		b = msgp.AppendBool(m.key(b, "\xa211"), v.storedSemaphore.reviewProgress.reviewing)
 	}
-	if v.storedSemaphore.reviewed != 0 {
-		b = msgp.AppendUint64(m.key(b, "\xa212"), v.storedSemaphore.reviewed)
+	if v.storedSemaphore.reviewProgress.reviewed != 0 {
+		b = msgp.AppendUint64(m.key(b, "\xa212"), v.storedSemaphore.reviewProgress.reviewed)
 	}
-	if v.storedSemaphore.reviewAgain {
-		b = msgp.AppendBool(m.key(b, "\xa214"), v.storedSemaphore.reviewAgain)
+	if v.storedSemaphore.reviewProgress.reviewAgain {
+		b = msgp.AppendBool(m.key(b, "\xa214"), v.storedSemaphore.reviewProgress.reviewAgain)
 	}
 	if v.storedSemaphore.postponed != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa213"), int64(v.storedSemaphore.postponed))
@@ -515,11 +515,11 @@ func unpackSemaphoreHeader(u *unpacker) (v semaphoreHeader) {
 		case "10":
 			v.storedSemaphore.unserved = u.bool()
 		case "11":
-			v.storedSemaphore.reviewing = u.bool()
+			v.storedSemaphore.reviewProgress.reviewing = u.bool()
 		case "12":
-			v.storedSemaphore.reviewed = u.uint64()
+			v.storedSemaphore.reviewProgress.reviewed = u.uint64()
 		case "14":
-			v.storedSemaphore.reviewAgain = u.bool()
+			v.storedSemaphore.reviewProgress.reviewAgain = u.bool()
 		case "13":
 			v.storedSemaphore.postponed = Time(u.int64())
 		case "s":
@@ -791,6 +791,9 @@ func packStoredGroup(b []byte, v *storedGroup) []byte {
 	if v.throttle != (throttle{}) {
 		b = packThrottle(m.key(b, "\xa17"), &v.throttle)
 	}
+	if v.switchOffs != (switchOffs{}) {
+		b = packSwitchOffs(m.key(b, "\xa212"), &v.switchOffs)
+	}
 	if v.virtual != (virtualTime{}) {
 		b = packVirtualTime(m.key(b, "\xa18"), &v.virtual)
 	}
@@ -821,6 +824,8 @@ func unpackStoredGroup(u *unpacker) (v storedGroup) {
 			v.taken = u.int64()
 		case "7":
 			v.throttle = unpackThrottle(u)
+		case "12":
+			v.switchOffs = unpackSwitchOffs(u)
 		case "8":
 			v.virtual = unpackVirtualTime(u)
 		case "9":
@@ -2195,6 +2200,18 @@ func packSchedulerMessage(b []byte, v *schedulerMessage) []byte {
 	if v.storedScheduler.groupsFullAt != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa14"), int64(v.storedScheduler.groupsFullAt))
 	}
+	if v.storedScheduler.switchOffs != (switchOffs{}) {
+		b = packSwitchOffs(m.key(b, "\xa210"), &v.storedScheduler.switchOffs)
+	}
+	if v.storedScheduler.reviewProgress.reviewing {
+		b = msgp.AppendBool(m.key(b, "\xa211"), v.storedScheduler.reviewProgress.reviewing)
+	}
+	if v.storedScheduler.reviewProgress.reviewed != 0 {
+		b = msgp.AppendUint64(m.key(b, "\xa212"), v.storedScheduler.reviewProgress.reviewed)
+	}
+	if v.storedScheduler.reviewProgress.reviewAgain {
+		b = msgp.AppendBool(m.key(b, "\xa214"), v.storedScheduler.reviewProgress.reviewAgain)
+	}
 	if v.ranking != (storedRanking{}) {
 		b = packStoredRanking(m.key(b, "\xa1r"), &v.ranking)
 	}
@@ -2212,6 +2229,14 @@ func unpackSchedulerMessage(u *unpacker) (v schedulerMessage) {
 			v.storedScheduler.multiTenant = u.bool()
 		case "4":
 			v.storedScheduler.groupsFullAt = Time(u.int64())
+		case "10":
+			v.storedScheduler.switchOffs = unpackSwitchOffs(u)
+		case "11":
+			v.storedScheduler.reviewProgress.reviewing = u.bool()
+		case "12":
+			v.storedScheduler.reviewProgress.reviewed = u.uint64()
+		case "14":
+			v.storedScheduler.reviewProgress.reviewAgain = u.bool()
 		case "r":
 			v.ranking = unpackStoredRanking(u)
 		default:
@@ -2304,6 +2329,31 @@ func unpackThrottle(u *unpacker) (v throttle) {
 			v.pausedUntil = Time(u.int64())
 		case "4":
 			v.closed = u.bool()
+		default:
+			u.unknown(key)
+		}
+	}
+	return v
+}
+
+func packSwitchOffs(b []byte, v *switchOffs) []byte {
+	b, m := beginMap(b)
+	if v.rate != 0 {
+		b = msgp.AppendUint64(m.key(b, "\xa11"), v.rate)
+	}
+	if v.budget != 0 {
+		b = msgp.AppendUint64(m.key(b, "\xa12"), v.budget)
+	}
+	return m.end(b)
+}
+
+func unpackSwitchOffs(u *unpacker) (v switchOffs) {
+	for range u.mapLen() {
+		switch key := u.key(); key {
+		case "1":
+			v.rate = u.uint64()
+		case "2":
+			v.budget = u.uint64()
 		default:
 			u.unknown(key)
 		}

@@ -27,7 +27,7 @@ func checkSettings(settings semaphore.Settings) *semaphore.Error {
 }
 
 // setSettings replaces the settings of sem. They must have passed checkSettings. If the policy changes and sem can
-// have waiters, the caller must call startReview and grantWaiters.
+// have waiters or groups, the caller must call startReview and grantWaiters.
 func (s *State) setSettings(sem *semState, settings semaphore.Settings) {
 	s.mutable(sem).settings = unique.Make(settings)
 
@@ -37,7 +37,7 @@ func (s *State) setSettings(sem *semState, settings semaphore.Settings) {
 	}
 	sc := s.mutableScheduler(sem)
 	before := sc.throttle
-	sc.defaults = p.defaults
+	sc.setDefaults(p.defaults)
 	sc.throttle.configure(s.now, p.rate, p.budget)
 
 	// Virtual time is measured in refill time. After a change from one grant a day to 1,000 a second, a group that is

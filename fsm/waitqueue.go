@@ -160,31 +160,41 @@ func (s *State) grantWaiter(sem *semState, w *waiter) {
 	}
 }
 
-// startReview compares every waiter with the limits, as far as its steps allow. Call it after a change of the
-// capacity, a budget, a group's limit or a default for groups, and then call grantWaiters.
+// startReview compares every waiter with the limits, and gives every group the defaults if those have changed, as far as
+// its steps allow. Call it after a change of the capacity, a budget, a group's limit or a default for groups, and then
+// call grantWaiters.
 //
 // The sweep does the rest, but only when no grant or deadline of the semaphore is due. Otherwise frequent changes
 // would stop a long queue altogether. A waiter that is next sooner is reviewed then; see toReview.
 func (s *State) startReview(sem *semState) {
-	if sem.waiters == nil {
-		return
+	if sem.waiters != nil {
+		s.mutable(sem).beginReview()
 	}
-	rec := s.mutable(sem)
-	rec.reviewing = true
-
-	// A review that is under way goes on. If each change restarted it, it might never reach the end of the queue.
-	rec.reviewAgain = rec.reviewed > 0
-
-	for rec.reviewing && s.steps > 0 {
-		s.reviewNext(sem)
+	for sem.rec.reviewing && s.steps > 0 {
+		s.reviewWaiters(sem)
+	}
+	for sem.reviewingGroups() && s.steps > 0 {
+		s.reviewGroups(sem)
 	}
 }
 
-func (r *record) endReview() {
-	r.reviewing = false
-	r.reviewed = 0
-	r.reviewAgain = false
+// beginReview asks for a review of all items. One that is under way goes on first. If each change restarted it, it might
+// never reach the last item.
+func (p *reviewProgress) beginReview() {
+	p.reviewing = true
+	p.reviewAgain = p.reviewed > 0
 }
+
+// advanceReview moves on to a cursor that list has returned.
+func (p *reviewProgress) advanceReview(next uint64) {
+	p.reviewed = next
+	if next == 0 {
+		p.reviewing = p.reviewAgain
+		p.reviewAgain = false
+	}
+}
+
+func (p *reviewProgress) endReview() { *p = reviewProgress{} }
 
 // hasReviewed reports whether w has been compared with the current limits.
 func (r *record) hasReviewed(w *waiter) bool {
@@ -223,16 +233,12 @@ func (sem *semState) misranked(w *waiter) bool {
 	return g.ranked() != sc.eligible(g) || sc.isOutdated(g)
 }
 
-// reviewNext continues the review with a few waiters.
-func (s *State) reviewNext(sem *semState) {
+// reviewWaiters continues the review with a few waiters.
+func (s *State) reviewWaiters(sem *semState) {
 	s.steps--
 	rec := s.mutable(sem)
 	page, next := pageOf(rec.queue, rec.reviewed, itemsPerStep)
-	rec.reviewed = next
-	if next == 0 {
-		rec.reviewing = rec.reviewAgain
-		rec.reviewAgain = false
-	}
+	rec.advanceReview(next)
 	for _, w := range page {
 		s.review(sem, w)
 	}
