@@ -33,8 +33,8 @@ type Rate struct {
 	Amount int64
 	Period time.Duration
 
-	// Burst is the most tokens that the bucket holds. 0 selects the default, which is 1 for a rate and a twentieth of
-	// Amount for a budget.
+	// Burst is the most tokens that the bucket holds. The default is 1 for a rate, a twentieth of Amount for the
+	// budget of a semaphore, and Amount for that of a group. 0 selects it, unless the bucket already has another burst.
 	Burst int64
 }
 

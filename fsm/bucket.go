@@ -92,6 +92,7 @@ func (b *bucket) level(now Time) int64 {
 
 // configure applies a setting of a request. A new bucket starts full. An existing one keeps its level, up to the new
 // burst. A larger burst adds the difference, and a debt is cut so that the next grant is at most one period away.
+// An allowance, whose burst is its whole amount, also loses the difference to a smaller burst.
 func (b *bucket) configure(now Time, limit semaphore.OptionalRate) {
 	if limit.Amount == 0 {
 		*b = bucket{}
@@ -109,8 +110,11 @@ func (b *bucket) configure(now Time, limit semaphore.OptionalRate) {
 	missing := new(big.Rat).Quo(big.NewRat(b.untilFull(now), 1), b.exactTokenTime())
 	oldBurst := b.burst()
 
+	// What was spent of an allowance stays spent. Otherwise a change and its rollback would refill it.
+	isAllowance := b.limit.Burst == b.limit.Amount && limit.Burst == limit.Amount
+
 	b.limit = limit
-	if b.burst() < oldBurst {
+	if b.burst() < oldBurst && !isAllowance {
 		missing.Sub(missing, big.NewRat(oldBurst-b.burst(), 1))
 	}
 	refill := clampToInt64(new(big.Rat).Mul(missing, b.exactTokenTime()))

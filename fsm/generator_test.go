@@ -203,13 +203,19 @@ func (g *generator) policy(s semaphore.Settings) semaphore.Settings {
 	return s
 }
 
-// buckets draws a rate and a budget. Each is set with the given chance, and may then be off.
+func (g *generator) settingsWithBursts() semaphore.Settings {
+	return g.settings().FillBursts(semaphore.Settings{})
+}
+
+// buckets draws a rate and a budget. Each is set with the given chance, and may then be off or lack a burst.
 func (g *generator) buckets(percent int) (rate, budget semaphore.OptionalRate) {
 	if g.chance(percent) {
-		rate = semaphore.NewRate(int64(g.n(0, 5)), pick(g, ms(15), ms(50)), pick[int64](g, 0, 0, 3))
+		rate = semaphore.NewRate(int64(g.n(0, 5)), pick(g, ms(15), ms(50)), 1)
+		rate.Burst *= pick[int64](g, 0, 0, 3)
 	}
 	if g.chance(percent) {
-		budget = semaphore.NewBudget(pick[int64](g, 0, 6, 20, 40), pick(g, ms(15), ms(50)), pick[int64](g, 0, 5, 50))
+		budget = semaphore.NewBudget(pick[int64](g, 0, 6, 20, 40), pick(g, ms(15), ms(50)), 1)
+		budget.Burst *= pick[int64](g, 0, 1, 5, 50)
 	}
 	return rate, budget
 }
@@ -260,7 +266,7 @@ func (g *generator) acquire() semaphore.Acquire {
 		q.Create, q.Capacity = true, int64(g.n(1, 6))
 	}
 	if g.chance(20) {
-		q.Template = &semaphore.Template{Capacity: g.optionalInt(0, 1, 3), Settings: g.settings()}
+		q.Template = &semaphore.Template{Capacity: g.optionalInt(0, 1, 3), Settings: g.settingsWithBursts()}
 	}
 	if g.chance(40) {
 		q.Group, q.Priority, q.MaxWaiters = pick(g, groupNames[:3]...), g.priority(), int64(g.n(0, 2))
@@ -299,7 +305,7 @@ func (g *generator) request() semaphore.Request {
 	case d <= 82:
 		return semaphore.Check{Key: g.key(), Holder: g.holder(), Token: token}
 	case d <= 90:
-		return semaphore.Create{Key: g.key(), Capacity: int64(g.n(0, 4)), Settings: g.settings(), MinToken: token, IfAbsent: g.chance(30)}
+		return semaphore.Create{Key: g.key(), Capacity: int64(g.n(0, 4)), Settings: g.settingsWithBursts(), MinToken: token, IfAbsent: g.chance(30)}
 	case d <= 97:
 		return semaphore.Resize{Key: g.key(), Capacity: g.optionalInt(0, 1, 2, 3, 4, 5), Settings: g.settings()}
 	case d <= 98:

@@ -221,8 +221,9 @@ func (s *State) overrideGroup(sem *semState, req *semaphore.SetGroup) {
 		}
 
 		rate, budget := g.ownBuckets()
-		rate = rate.With(req.Rate)
-		budget = budget.With(req.Budget)
+		change := req.FillBursts(rate, budget)
+		rate = rate.With(change.Rate)
+		budget = budget.With(change.Budget)
 		g.ownsRate = rate.Set
 		g.ownsBudget = budget.Set
 

@@ -240,7 +240,8 @@ func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
 	if q.Reset {
 		g.rate, g.budget = semaphore.OptionalRate{}, semaphore.OptionalRate{}
 	}
-	g.rate, g.budget = mergeBucket(g.rate, q.Rate), mergeBucket(g.budget, q.Budget)
+	g.rate = mergeBucket(g.rate, q.Rate, rateBurst)
+	g.budget = mergeBucket(g.budget, q.Budget, groupBudgetBurst)
 	m.use(s, g)
 	g.throttle.update(m.now)
 	s.rank(g)
@@ -278,16 +279,26 @@ func mergePolicy(have, given semaphore.Settings) semaphore.Settings {
 	if n := given.MaxWaiters; n.Set {
 		have.MaxWaiters = semaphore.OptionalInt{Set: n.Value > 0, Value: n.Value}
 	}
-	have.Rate = mergeBucket(have.Rate, given.Rate)
-	have.Budget = mergeBucket(have.Budget, given.Budget)
-	have.GroupRate = mergeBucket(have.GroupRate, given.GroupRate)
-	have.GroupBudget = mergeBucket(have.GroupBudget, given.GroupBudget)
+	have.Rate = mergeBucket(have.Rate, given.Rate, rateBurst)
+	have.Budget = mergeBucket(have.Budget, given.Budget, budgetBurst)
+	have.GroupRate = mergeBucket(have.GroupRate, given.GroupRate, rateBurst)
+	have.GroupBudget = mergeBucket(have.GroupBudget, given.GroupBudget, groupBudgetBurst)
 	return have
 }
 
-func mergeBucket(have, given semaphore.OptionalRate) semaphore.OptionalRate {
+func rateBurst(int64) int64               { return 1 }
+func budgetBurst(amount int64) int64      { return max(1, amount/20) }
+func groupBudgetBurst(amount int64) int64 { return amount }
+
+func mergeBucket(have, given semaphore.OptionalRate, defaultBurst func(amount int64) int64) semaphore.OptionalRate {
 	if given.Set && given.Amount == 0 {
 		return semaphore.OptionalRate{}
+	}
+	if given.Set && given.Burst == 0 {
+		given.Burst = defaultBurst(given.Amount)
+		if have.Set && have.Burst != defaultBurst(have.Amount) {
+			given.Burst = have.Burst
+		}
 	}
 	return cmp.Or(given, have)
 }

@@ -162,6 +162,8 @@ func (r SetGroup) CheckRanges() *Error {
 	if r.Weight.Set && (r.Weight.Value < 1 || r.Weight.Value > MaxWeight) {
 		return OutOfRange("WEIGHT")
 	}
+
+	r = r.FillBursts(OptionalRate{}, OptionalRate{})
 	if !r.Rate.inRange() {
 		return OutOfRange("RATE")
 	}
@@ -169,6 +171,13 @@ func (r SetGroup) CheckRanges() *Error {
 		return OutOfRange("BUDGET")
 	}
 	return nil
+}
+
+// FillBursts is like Settings.FillBursts. rate and budget are those that the group has of its own.
+func (r SetGroup) FillBursts(rate, budget OptionalRate) SetGroup {
+	r.Rate = r.Rate.fillBurst(rate, NewRate)
+	r.Budget = r.Budget.fillBurst(budget, NewGroupBudget)
+	return r
 }
 
 // Pause stops all grants for Duration. Waiters stay in the queue. If a longer pause is in force, it continues. A

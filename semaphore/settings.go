@@ -32,6 +32,7 @@ type Settings struct {
 // With returns a copy of s in which each field that is set in changes is replaced. A field that changes switches off
 // becomes unset.
 func (s Settings) With(changes Settings) Settings {
+	changes = changes.FillBursts(s)
 	return Settings{
 		Lease:       changed(s.Lease, changes.Lease),
 		MaxLease:    changed(s.MaxLease, changes.MaxLease),
@@ -57,6 +58,15 @@ func changed[T setting](current, change T) T {
 		return unset
 	}
 	return change
+}
+
+// FillBursts returns the changes in s with a burst for each bucket that lacks one. See OptionalRate.
+func (s Settings) FillBursts(current Settings) Settings {
+	s.Rate = s.Rate.fillBurst(current.Rate, NewRate)
+	s.Budget = s.Budget.fillBurst(current.Budget, NewBudget)
+	s.GroupRate = s.GroupRate.fillBurst(current.GroupRate, NewRate)
+	s.GroupBudget = s.GroupBudget.fillBurst(current.GroupBudget, NewGroupBudget)
+	return s
 }
 
 // CheckRanges returns an error for the first setting that is negative or too large.
@@ -151,7 +161,8 @@ func (n OptionalInt) arguments() string { return fmt.Sprint(n.Value) }
 // OptionalRate is a token bucket that may be unset. The bucket starts full, holds at most Burst tokens, and gains
 // Amount tokens evenly over each Period. An Amount of 0 switches it off.
 //
-// A backend needs an explicit Burst. NewRate and NewBudget supply the default.
+// In Resize and SetGroup, Burst may be 0. A bucket that has the default burst then gets the default for its new Amount,
+// and any other keeps its burst. Everywhere else, Burst is required. NewRate, NewBudget and NewGroupBudget supply the default.
 type OptionalRate struct {
 	Set    bool
 	Amount int64         // up to MaxAmount
@@ -165,10 +176,16 @@ func NewRate(amount int64, period time.Duration, burst int64) OptionalRate {
 	return newBucket(amount, period, cmp.Or(burst, 1))
 }
 
-// NewBudget returns the setting for a BUDGET. A burst of 0 selects the default, a twentieth of the amount. Without that
-// room, most refunds would find the bucket full and be lost.
+// NewBudget returns the setting for the BUDGET of a semaphore. A burst of 0 selects the default, a twentieth of the
+// amount. That keeps the load on a provider smooth, and leaves room for refunds, which a full bucket would lose.
 func NewBudget(amount int64, period time.Duration, burst int64) OptionalRate {
 	return newBucket(amount, period, cmp.Or(burst, max(1, amount/20)))
+}
+
+// NewGroupBudget returns the setting for the budget of a group. A burst of 0 selects the default, the whole amount, because
+// that budget is an allowance which a customer may spend at once.
+func NewGroupBudget(amount int64, period time.Duration, burst int64) OptionalRate {
+	return newBucket(amount, period, cmp.Or(burst, amount))
 }
 
 func newBucket(amount int64, period time.Duration, burst int64) OptionalRate {
@@ -178,7 +195,18 @@ func newBucket(amount int64, period time.Duration, burst int64) OptionalRate {
 	return OptionalRate{Set: true, Amount: amount, Period: period, Burst: burst}
 }
 
-// With returns the bucket after a change, by the rules of Settings.With.
+// fillBurst returns r, a change of current, with a burst. withDefault is the constructor for this kind of bucket.
+func (r OptionalRate) fillBurst(current OptionalRate, withDefault func(int64, time.Duration, int64) OptionalRate) OptionalRate {
+	if !r.Set || r.Burst != 0 {
+		return r
+	}
+	if current.Burst == withDefault(current.Amount, current.Period, 0).Burst {
+		return withDefault(r.Amount, r.Period, 0)
+	}
+	return withDefault(r.Amount, r.Period, current.Burst)
+}
+
+// With returns the bucket after a change that has a burst, by the rules of Settings.With.
 func (r OptionalRate) With(change OptionalRate) OptionalRate { return changed(r, change) }
 
 func (r OptionalRate) isSet() bool { return r.Set }

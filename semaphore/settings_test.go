@@ -36,6 +36,7 @@ func TestDefaultBursts(t *testing.T) {
 		0:  NewRate(0, 0, 0),
 		1:  NewRate(1000, time.Second, 0),
 		7:  NewBudget(1000, time.Second, 7),
+		90: NewGroupBudget(90, time.Second, 0),
 		50: NewBudget(1000, time.Second, 0),
 	} {
 		if got.Burst != want {

@@ -52,7 +52,7 @@ NAME" with --group-limit, --group-rate or --group-budget.`,
 	flags := cmd.Flags()
 	define(flags, &opts.override.Limit, "limit", "", optional(semfile.ParseCount), "at most `n` permits for this group; 0 stops it")
 	define(flags, &opts.override.Weight, "weight", "", optional(semfile.ParseWeight), "give it the share of `n` groups, up to 100")
-	opts.buckets.define(flags, bucketWording{zero: "the default"})
+	opts.buckets.define(flags, bucketWording{zero: "the default", burst: "all"})
 	flags.BoolVar(&opts.override.Reset, "reset", false, "remove the previous override")
 	return cmd
 }

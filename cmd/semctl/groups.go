@@ -28,7 +28,10 @@ func newGroupsCommand(a *app) *cobra.Command {
 
 func (opts *groupsOptions) run(ctx context.Context, c *client.Client, out *printer) error {
 	list := listing[client.GroupInfo]{
-		header: row{"GROUP", "IN USE", "WAITERS", "LIMIT", "WEIGHT", "WAIT REASON", "PAUSED", "NEXT START", "RATE", "BUDGET", "BUDGET AVAILABLE"},
+		header: row{
+			"GROUP", "IN USE", "WAITERS", "LIMIT", "WEIGHT", "WAIT REASON", "PAUSED", "NEXT START",
+			"RATE", "BUDGET", "BUDGET BURST", "BUDGET AVAILABLE",
+		},
 		empty:  "no groups",
 		sorted: true,
 		row:    groupRow,
@@ -42,13 +45,15 @@ func groupRow(g client.GroupInfo) row {
 	if g.Limit == client.NoLimit {
 		limit = "none"
 	}
-	var available any = g.BudgetAvailable
-	if g.Budget == nil {
-		available = "-"
+	var burst any = "-"
+	var available any = "-"
+	if g.Budget != nil {
+		burst = g.Budget.Burst
+		available = g.BudgetAvailable
 	}
 	return row{
 		g.Group, g.InUse, g.Waiters, limit, g.Weight,
 		string(g.WaitReason), unlessZero(g.Paused), unlessZero(g.NextStart),
-		g.Rate, g.Budget, available,
+		g.Rate, g.Budget, burst, available,
 	}
 }

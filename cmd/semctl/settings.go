@@ -32,8 +32,8 @@ type semaphoreBuckets struct {
 }
 
 func (b *semaphoreBuckets) define(flags *pflag.FlagSet) {
-	b.own.define(flags, bucketWording{zero: "no limit"})
-	b.perGroup.define(flags, bucketWording{prefix: "group-", scope: " per group", zero: "no limit"})
+	b.own.define(flags, bucketWording{zero: "no limit", burst: "a twentieth"})
+	b.perGroup.define(flags, bucketWording{prefix: "group-", scope: " per group", zero: "no limit", burst: "all"})
 }
 
 // store copies the flags that are given to s.
@@ -60,6 +60,7 @@ type bucketWording struct {
 	prefix string // of the names
 	scope  string // follows the amount in the help
 	zero   string // what an amount of 0 stands for
+	burst  string // the part of the budget that is its default burst
 }
 
 func (b *bucketFlags) define(flags *pflag.FlagSet, wording bucketWording) {
@@ -69,11 +70,11 @@ func (b *bucketFlags) define(flags *pflag.FlagSet, wording bucketWording) {
 	define(flags, &b.rate, prefix+"rate", "", optional(parseRate),
 		"at most `n/time` grants"+wording.scope+", such as 950/1m; 0 for "+wording.zero)
 	define(flags, &b.rateBurst, prefix+"rate-burst", "", semfile.ParseAmount,
-		"let --"+prefix+"rate save up for `n` grants at once (default 1)")
+		"let --"+prefix+"rate save up for `n` grants at once (initially 1)")
 	define(flags, &b.budget, prefix+"budget", "", optional(parseRate),
 		"costs of at most `n/time`"+wording.scope+", such as 1800000/1m; 0 for "+wording.zero)
 	define(flags, &b.budgetBurst, prefix+"budget-burst", "", semfile.ParseAmount,
-		"let --"+prefix+"budget save up `n` tokens (default: a twentieth of it)")
+		"let --"+prefix+"budget save up `n` tokens (initially "+wording.burst+" of it)")
 }
 
 // values returns the rate and the budget with their bursts. Each is nil if its flag is not given.

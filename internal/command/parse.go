@@ -150,6 +150,7 @@ func parseCreate(p *Parser) semaphore.Request {
 			parseSetting(p, &r.Settings)
 		}
 	}
+	r.Settings = r.Settings.FillBursts(semaphore.Settings{})
 	return r
 }
 
@@ -193,13 +194,13 @@ func parseSetting(p *Parser, s *semaphore.Settings) {
 	case "MAXWAITERS":
 		s.MaxWaiters = semaphore.SomeInt(p.capacity("MAXWAITERS"))
 	case "RATE":
-		s.Rate = semaphore.NewRate(parseBucket(p))
+		s.Rate = parseBucket(p)
 	case "BUDGET":
-		s.Budget = semaphore.NewBudget(parseBucket(p))
+		s.Budget = parseBucket(p)
 	case "GROUPRATE":
-		s.GroupRate = semaphore.NewRate(parseBucket(p))
+		s.GroupRate = parseBucket(p)
 	case "GROUPBUDGET":
-		s.GroupBudget = semaphore.NewBudget(parseBucket(p))
+		s.GroupBudget = parseBucket(p)
 	case "BURST":
 		p.failf(misplacedBurst)
 	}
@@ -211,11 +212,12 @@ func parseSetting(p *Parser, s *semaphore.Settings) {
 // misplacedBurst is the error for a BURST that parseBucket has not read as part of its option.
 const misplacedBurst = "BURST must directly follow a rate or budget, as in RATE n ms BURST b"
 
-// parseBucket reads "n ms [BURST b]", the arguments of the current option, such as RATE or BUDGET. burst is 0 if it
+// parseBucket reads "n ms [BURST b]", the arguments of the current option, such as RATE or BUDGET. Burst is 0 if it
 // is not given.
-func parseBucket(p *Parser) (amount int64, period time.Duration, burst int64) {
-	amount = p.integer(p.option, 0, semaphore.MaxAmount)
-	period = p.duration("the period of "+p.option, 0, semaphore.MaxPeriod, "")
+func parseBucket(p *Parser) semaphore.OptionalRate {
+	amount := p.integer(p.option, 0, semaphore.MaxAmount)
+	period := p.duration("the period of "+p.option, 0, semaphore.MaxPeriod, "")
+	var burst int64
 	if p.accept("BURST") {
 		burst = p.integer("BURST", 1, semaphore.MaxAmount)
 	}
@@ -226,7 +228,7 @@ func parseBucket(p *Parser) (amount int64, period time.Duration, burst int64) {
 	if !switchesOff && !isLimit {
 		p.failf("%[1]s needs an amount and a period above 0; %[1]s 0 0 switches it off", p.option)
 	}
-	return amount, period, burst
+	return semaphore.OptionalRate{Set: true, Amount: amount, Period: period, Burst: burst}
 }
 
 func parseGroup(p *Parser) semaphore.Request {
@@ -238,9 +240,9 @@ func parseGroup(p *Parser) semaphore.Request {
 		case "WEIGHT":
 			r.Weight = semaphore.SomeInt(p.integer("WEIGHT", 1, semaphore.MaxWeight))
 		case "RATE":
-			r.Rate = semaphore.NewRate(parseBucket(p))
+			r.Rate = parseBucket(p)
 		case "BUDGET":
-			r.Budget = semaphore.NewBudget(parseBucket(p))
+			r.Budget = parseBucket(p)
 		case "BURST":
 			p.failf(misplacedBurst)
 		case "RESET":

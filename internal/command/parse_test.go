@@ -74,7 +74,7 @@ func TestParse(t *testing.T) {
 		"SEM.CREATE k 0 GROUPLIMIT 1 RATE 2 3 MAXWAITERS 0": semaphore.Create{Key: "k", User: "default", Settings: semaphore.Settings{
 			GroupLimit: semaphore.SomeInt(1), MaxWaiters: semaphore.SomeInt(0), Rate: semaphore.NewRate(2, 3*ms, 0)}},
 		"SEM.RESIZE k GROUPRATE 2 3 BURST 4 GROUPBUDGET 100 6": semaphore.Resize{Key: "k", User: "default", Settings: semaphore.Settings{
-			GroupRate: semaphore.NewRate(2, 3*ms, 4), GroupBudget: semaphore.NewBudget(100, 6*ms, 5)}},
+			GroupRate: semaphore.NewRate(2, 3*ms, 4), GroupBudget: semaphore.OptionalRate{Set: true, Amount: 100, Period: 6 * ms}}},
 		"SEM.RESIZE k RATE 0 0":          semaphore.Resize{Key: "k", User: "default", Settings: semaphore.Settings{Rate: semaphore.OptionalRate{Set: true}}},
 		"SEM.GROUP k g LIMIT 0 WEIGHT 2": semaphore.SetGroup{Key: "k", User: "default", Group: "g", Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
 		"SEM.GROUP k g RESET":            semaphore.SetGroup{Key: "k", User: "default", Group: "g", Reset: true},
@@ -88,7 +88,7 @@ func TestParse(t *testing.T) {
 		"SEM.CREATE k 0 RATE 2 3 BURST 4 BUDGET 5 6 burst 7": semaphore.Create{Key: "k", User: "default", Settings: semaphore.Settings{
 			Rate: semaphore.NewRate(2, 3*ms, 4), Budget: semaphore.NewBudget(5, 6*ms, 7)}},
 		"SEM.RESIZE k BUDGET 1000000000000 2678400000 RATE 2 3 BURST 4": semaphore.Resize{Key: "k", User: "default", Settings: semaphore.Settings{
-			Rate: semaphore.NewRate(2, 3*ms, 4), Budget: semaphore.NewBudget(semaphore.MaxAmount, semaphore.MaxPeriod, semaphore.MaxAmount/20)}},
+			Rate: semaphore.NewRate(2, 3*ms, 4), Budget: semaphore.OptionalRate{Set: true, Amount: semaphore.MaxAmount, Period: semaphore.MaxPeriod}}},
 		"SEM.GROUP k g RATE 0 0 BUDGET 5 6 BURST 7": semaphore.SetGroup{
 			Key: "k", User: "default", Group: "g", Rate: semaphore.OptionalRate{Set: true}, Budget: semaphore.NewBudget(5, 6*ms, 7)},
 	} {

@@ -82,7 +82,7 @@ func TestProxySettlesGroupBudgetsThroughAFailoverAndARollback(t *testing.T) {
 	operator := newClient(t, client.Config{Addrs: []string{front}, RetryTimeout: testutil.Timeout})
 	setDefault := func(tokens int) {
 		t.Helper()
-		semctlOutput(t, front, fmt.Sprintf("resize llm --timeout 1m --group-budget %d/720h --group-budget-burst %[1]d", tokens))
+		semctlOutput(t, front, fmt.Sprintf("resize llm --timeout 1m --group-budget %d/720h", tokens))
 	}
 	semctlOutput(t, front, "create llm 4 --timeout 1m")
 	setDefault(1000)
@@ -114,9 +114,8 @@ func TestProxySettlesGroupBudgetsThroughAFailoverAndARollback(t *testing.T) {
 	finish(callAs(t, second, "acme"))
 	awaitTokens(t, operator, "acme", 1400)
 
-	t.Log("a rollback cuts the level to the old burst, and a group that was idle meanwhile keeps its level")
+	t.Log("a rollback takes the difference back, and a group that was idle meanwhile keeps its level")
 	setDefault(1000)
-	finish(callAs(t, first, "acme"))
-	awaitTokens(t, operator, "acme", 600)
+	awaitTokens(t, operator, "acme", -600)
 	awaitTokens(t, operator, "globex", 600)
 }

@@ -24,7 +24,7 @@ func (e *Entry) keys() []key {
 		bucketKeys("rate", &s.Rate, semaphore.NewRate),
 		bucketKeys("budget", &s.Budget, semaphore.NewBudget),
 		bucketKeys("group-rate", &s.GroupRate, semaphore.NewRate),
-		bucketKeys("group-budget", &s.GroupBudget, semaphore.NewBudget),
+		bucketKeys("group-budget", &s.GroupBudget, semaphore.NewGroupBudget),
 		tokenKey("min-token", &e.MinToken),
 	)
 }
@@ -35,16 +35,17 @@ func (g *Group) keys() []key {
 		intKey("limit", &g.Limit, ParseCount),
 		intKey("weight", &g.Weight, ParseWeight),
 		bucketKeys("rate", &g.Rate, semaphore.NewRate),
-		bucketKeys("budget", &g.Budget, semaphore.NewBudget),
+		bucketKeys("budget", &g.Budget, semaphore.NewGroupBudget),
 	)
 }
 
 // key connects a key in the file with a field of one Entry or Group. Keys are parsed in the order of their table,
 // whatever their order in the file.
 type key struct {
-	name   string
-	parse  func(text string) error
-	format func() string // "" if the key is left out
+	name    string
+	parse   func(text string) error
+	format  func() string // "" if the key is left out
+	implied bool          // see Value.Implied
 }
 
 func intKey(name string, field *semaphore.OptionalInt, parse func(string) (int64, error)) []key {
@@ -113,8 +114,11 @@ func bucketKeys(name string, field *semaphore.OptionalRate, newBucket func(int64
 			return formatRate(field.Amount, field.Period)
 		},
 	}
+
+	isDefault := field.Burst == newBucket(field.Amount, field.Period, 0).Burst
 	burst := key{
-		name: name + "-burst",
+		name:    name + "-burst",
+		implied: isDefault,
 		parse: func(text string) (err error) {
 			if field.Amount == 0 {
 				return fmt.Errorf("requires a %s above 0", name)
@@ -123,7 +127,7 @@ func bucketKeys(name string, field *semaphore.OptionalRate, newBucket func(int64
 			return err
 		},
 		format: func() string {
-			if field.Burst == newBucket(field.Amount, field.Period, 0).Burst {
+			if field.Amount == 0 {
 				return ""
 			}
 			return strconv.FormatInt(field.Burst, 10)

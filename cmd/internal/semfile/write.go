@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 )
@@ -24,7 +25,7 @@ func Write(w io.Writer, entries []Entry) error {
 	}
 	for _, e := range entries {
 		printf("  - name: %s\n", formatName(e.Name))
-		for _, v := range e.Values() {
+		for _, v := range withoutImplied(e.Values()) {
 			printf("    %s: %s\n", v.Key, v.Text)
 		}
 
@@ -33,7 +34,7 @@ func Write(w io.Writer, entries []Entry) error {
 		}
 		for _, g := range e.Groups {
 			printf("      - name: %s\n", formatName(g.Name))
-			for _, v := range g.Values() {
+			for _, v := range withoutImplied(g.Values()) {
 				printf("        %s: %s\n", v.Key, v.Text)
 			}
 		}
@@ -45,19 +46,26 @@ func Write(w io.Writer, entries []Entry) error {
 type Value struct {
 	Key  string
 	Text string
+
+	// Implied marks a default burst. Write leaves it out, so that it follows when somebody edits the amount in the file.
+	Implied bool
 }
 
-// Values returns what Write writes for the entry, apart from its name and its groups. A default burst is left out.
+func withoutImplied(all []Value) []Value {
+	return slices.DeleteFunc(all, func(v Value) bool { return v.Implied })
+}
+
+// Values returns the values of the entry, apart from its name and its groups.
 func (e Entry) Values() []Value { return values(e.keys()) }
 
-// Values returns what Write writes for the group, apart from its name.
+// Values returns the values of the group, apart from its name.
 func (g Group) Values() []Value { return values(g.keys()) }
 
 func values(keys []key) []Value {
 	var result []Value
 	for _, k := range keys {
 		if text := k.format(); text != "" {
-			result = append(result, Value{Key: k.name, Text: text})
+			result = append(result, Value{Key: k.name, Text: text, Implied: k.implied})
 		}
 	}
 	return result

@@ -20,6 +20,8 @@ func rateCases() []testCase {
 		{"RevokeRefundsOnlyTheBudget", revokeRefundsOnlyTheBudget},
 		{"ChangeOfTheBudgetKeepsItsLevel", changeOfTheBudgetKeepsItsLevel},
 		{"LargerBurstAddsTheDifference", largerBurstAddsTheDifference},
+		{"ChangeKeepsAChosenBurst", changeKeepsAChosenBurst},
+		{"RollbackDoesNotRefillAnAllowance", rollbackDoesNotRefillAnAllowance},
 		{"ChangeCutsADebtToOnePeriod", changeCutsADebtToOnePeriod},
 		{"TemplateLimitsTheFirstGrants", templateLimitsTheFirstGrants},
 		{"IdleWaitsForAFullBucket", idleWaitsForAFullBucket},
@@ -143,6 +145,33 @@ func largerBurstAddsTheDifference(s *sem) {
 	s.change(9, semaphore.Settings{Budget: semaphore.NewBudget(500_000, day, 500_000)})
 	w.granted()
 	equal(s, "thousands of tokens", (s.info().BudgetAvailable+500)/1000, 440)
+}
+
+func changeKeepsAChosenBurst(s *sem) {
+	change := func(amount, burst int64) [2]int64 {
+		bucket := semaphore.OptionalRate{Set: true, Amount: amount, Period: month, Burst: burst}
+		s.change(9, semaphore.Settings{Rate: bucket, Budget: bucket})
+		settings := s.info().Settings
+		return [2]int64{settings.Rate.Burst, settings.Budget.Burst}
+	}
+	s.create(9, semaphore.Settings{})
+	equal(s, "default bursts", change(1000, 0), [2]int64{1, 50})
+	equal(s, "default bursts of a new amount", change(2000, 0), [2]int64{1, 100})
+	equal(s, "chosen bursts", change(2000, 700), [2]int64{700, 700})
+	equal(s, "chosen bursts with a new amount", change(1000, 0), [2]int64{700, 700})
+
+	off := semaphore.OptionalRate{Set: true}
+	s.change(9, semaphore.Settings{Rate: off, Budget: off})
+	equal(s, "bursts after switching off and on", change(1000, 0), [2]int64{1, 50})
+}
+
+func rollbackDoesNotRefillAnAllowance(s *sem) {
+	s.create(9, budgetOf(100))
+	s.grant(semaphore.Acquire{Holder: "a", Cost: 70})
+	for _, amount := range []int64{200, 100, 50, 100} {
+		s.change(9, budgetOf(amount))
+		equal(s, "tokens", s.info().BudgetAvailable, amount-70)
+	}
 }
 
 func changeCutsADebtToOnePeriod(s *sem) {

@@ -55,7 +55,12 @@ function Bucket.change(old, amount, period_ms, burst)
     return old
   end
 
-  local level = old.level + math.max(0, bucket.burst - old.burst)
+  -- What was spent of an allowance stays spent. Otherwise a change and its rollback would refill it.
+  local is_allowance = old.burst == old.amount and bucket.burst == amount
+  local level = old.level
+  if is_allowance or bucket.burst > old.burst then
+    level = level + (bucket.burst - old.burst)
+  end
   bucket.level = math.max(1 - amount, math.min(level, bucket.burst))
   return bucket
 end

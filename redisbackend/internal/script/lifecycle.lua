@@ -35,10 +35,28 @@ function Lifecycle.config_error(capacity, settings)
   return nil
 end
 
+local function default_budget_burst(amount)
+  return math.max(1, math.floor(amount / 20))
+end
+
 -- apply_settings changes the settings that are given, and keeps the others.
 function Lifecycle.apply_settings(settings)
+  local old_rate_burst = Sem.rate_burst
+  local chosen_budget_burst
+  if Sem.budget > 0 and Sem.budget_burst ~= default_budget_burst(Sem.budget) then
+    chosen_budget_burst = Sem.budget_burst
+  end
+
   for _, name in ipairs(Sem.SETTINGS) do
     Sem[name] = settings[name] or Sem[name]
+  end
+
+  -- A change without a burst keeps one that is not the default. See semaphore.OptionalRate.
+  if Sem.rate > 0 and Sem.rate_burst == 0 then
+    Sem.rate_burst = math.max(1, old_rate_burst)
+  end
+  if Sem.budget > 0 and Sem.budget_burst == 0 then
+    Sem.budget_burst = chosen_budget_burst or default_budget_burst(Sem.budget)
   end
   Throttle.configure()
 end

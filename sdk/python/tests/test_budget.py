@@ -68,7 +68,7 @@ async def test_grant_that_the_caller_never_got_is_refunded(client, sem, charged)
 
 @pytest.mark.anyio
 async def test_debt_shows_in_the_listings(client, sem, charged):
-    await client.aresize(sem.name, 2, budget=Rate(1000, MONTH))
+    await client.aresize(sem.name, 2, budget=Rate(1000, MONTH, burst=50))
     async with client.permit(sem.name, cost=300):
         task = asyncio.create_task(client.aacquire(sem.name, cost=7, priority=1.5))
         await asyncio.to_thread(sem.expect, holders=1, waiters=1)

@@ -16,7 +16,10 @@ import { type Command, type Reply, toFields } from "./resp.js";
 export interface Rate {
   amount: number;
   periodMs: number;
-  /** The most tokens that it holds. Default: 1 for a rate, and a twentieth of `amount` for a budget. */
+  /**
+   * The most tokens that it holds. Default: 1 for a rate, a twentieth of `amount` for the budget of a semaphore, and
+   * `amount` for that of a group. A change without it keeps a burst that differs from the default.
+   */
   burst?: number | undefined;
 }
 

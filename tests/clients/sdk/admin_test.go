@@ -155,9 +155,9 @@ func TestSettings(t *testing.T) {
 		c.call("resize", "created", "capacity=6", "maxwaiters=8")
 		f.wantFields(c.call("info", "created"), settings+" capacity=6 maxwaiters=8")
 
-		// Without a burst, the server's default applies.
+		// Without a burst, the server keeps the chosen one.
 		c.call("resize", "created", "capacity=6", "rate=0", "rateperiod=0", "budget=2000", "budgetperiod=1000")
-		f.wantFields(c.call("info", "created"), "rate=-1 rateburst=-1 budget=2000 budgetperiod=1000 budgetburst=100")
+		f.wantFields(c.call("info", "created"), "rate=-1 rateburst=-1 budget=2000 budgetperiod=1000 budgetburst=4000000000")
 	})
 }
 
@@ -168,7 +168,7 @@ func TestSetGroup(t *testing.T) {
 		for _, step := range []struct{ options, want string }{
 			{"limit=3 weight=2", "[[acme 0 0 3 2 none 0 0 -1 -1 -1 -1 -1 -1 0 3 -1 -1]]"},
 			{"limit=0", "[[acme 0 0 0 2 none 0 0 -1 -1 -1 -1 -1 -1 0 0 -1 -1]]"},
-			{"rate=9 rateperiod=60000 rateburst=3 budget=2000 budgetperiod=1000", "[[acme 0 0 0 2 none 0 0 9 60000 3 2000 1000 100 100 0 9 2000]]"},
+			{"rate=9 rateperiod=60000 rateburst=3 budget=2000 budgetperiod=1000", "[[acme 0 0 0 2 none 0 0 9 60000 3 2000 1000 2000 2000 0 9 2000]]"},
 			{"reset=1", "[]"},
 		} {
 			c.call("setgroup", "s", strings.Fields("group=acme "+step.options)...)

@@ -161,7 +161,7 @@ browserTest("a waiter shows its cost and priority, and its group why it waits", 
   await shows(column(section(page, "Groups"), "Why it waits"), ["The semaphore has spent its budget"]);
   await says(
     section(page, "Why requests wait"),
-    /budget of 1,000\/24h\.The budget is overdrawn by 8\d\d\. The next grant/,
+    /budget of 1,000\/24h \(burst 50\)\.The budget is overdrawn by 8\d\d\. The next grant/,
   );
 
   await server.create("each", 5, { group_budget: 1000, group_budget_period_ms: 2_678_400_000 });
@@ -318,6 +318,13 @@ browserTest("an edit repeats the current capacity and rate, and not those that i
 
   const { capacity, rate, rate_burst } = await server.info("llm");
   assert.deepEqual({ capacity, rate, rate_burst }, { capacity: 2, rate: 20, rate_burst: 5 });
+
+  // A burst that is cleared returns to the default.
+  await says(section(page, "Details"), /Rate burst5/);
+  await button(page, "Edit settings").click();
+  await page.locator("[name=rate_burst]").fill("");
+  await confirm(page, "Save");
+  await says(section(page, "Details"), /Rate burst1/);
 });
 
 browserTest("a group follows the default budget even after its other settings are edited", async (t, open) => {
@@ -328,7 +335,7 @@ browserTest("a group follows the default budget even after its other settings ar
   await button(page, "Edit settings").click();
   await field(page, "Budget per group").fill("10000/1m");
   await submit(page, "Save");
-  await says(section(page, "Groups"), /Budget 10,000\/1mBudget available 500/);
+  await says(section(page, "Groups"), /Budget 10,000\/1m \(burst 10,000\)Budget available 10,000/);
 
   await button(page, "Edit acme").click();
   await field(page, "Limit").fill("");

@@ -66,22 +66,9 @@ func (r Resize) spares(info client.Info) bool { return r.From != nil && info.Cap
 
 // diff returns how r changes a semaphore, unless it spares it.
 func (r Resize) diff(info client.Info) Diff {
-	// Supply the default bursts, as the server will.
-	change := settingsOf(r.Settings)
-	for _, rate := range []*semaphore.OptionalRate{&change.Rate, &change.GroupRate} {
-		if rate.Set {
-			*rate = semaphore.NewRate(rate.Amount, rate.Period, rate.Burst)
-		}
-	}
-	for _, budget := range []*semaphore.OptionalRate{&change.Budget, &change.GroupBudget} {
-		if budget.Set {
-			*budget = semaphore.NewBudget(budget.Amount, budget.Period, budget.Burst)
-		}
-	}
-
 	before := entryOf(info)
 	after := before
-	after.Settings = before.Settings.With(change)
+	after.Settings = before.Settings.With(settingsOf(r.Settings))
 
 	setsCapacity := r.Capacity != client.KeepCapacity
 	if setsCapacity {

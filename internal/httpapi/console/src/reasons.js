@@ -1,6 +1,6 @@
 // Explains why requests wait. The server names the limit (wait_reason). This file adds the numbers and the next step.
 import { formatDuration, formatMeasured, t } from "./i18n.js";
-import { bucketText } from "./settings.js";
+import { bucketWithBurst } from "./settings.js";
 
 // A holder may be stuck if it has held its permits this many times longer than the average, and for at least this long.
 const STUCK_FACTOR = 10;
@@ -38,7 +38,7 @@ export function groupReason(semaphore, group) {
   if (own && group.wait_reason === "group_limit") return t.groupReason.limit(group.in_use, group.limit);
   if (own && group.wait_reason === "pause") return t.groupReason.pause(formatDuration(group.paused_ms));
   const bucket = GROUP_BUCKETS[group.wait_reason];
-  if (bucket) return t.groupReason[bucket](bucketText(group, bucket));
+  if (bucket) return t.groupReason[bucket](bucketWithBurst(group, bucket));
   if (group.wait_reason === "capacity" && semaphore.available > 0) return t.groupReason.tooFew;
   return t.sharedReason[group.wait_reason] ?? group.wait_reason;
 }
@@ -91,7 +91,7 @@ function explain(reason, listings, group) {
   if ((bucket === "rate" || bucket === "budget") && owner[bucket] > 0) {
     const inDebt = bucket === "budget" && owner.budget_available < 0;
     return {
-      title: t.cause[bucket](name, bucketText(owner, bucket)),
+      title: t.cause[bucket](name, bucketWithBurst(owner, bucket)),
       facts: [inDebt && t.cause.debt(-owner.budget_available), t.cause.nextGrant(formatMeasured(owner.next_start_ms))],
       advice: t.advice[bucket],
       remedies: [{ edit: bucket, group }],

@@ -26,6 +26,9 @@ export function durationText(ms) {
 export const bucketText = (owner, name, format = formatNumber) =>
   `${format(owner[name])}/${durationText(owner[`${name}_period_ms`])}`;
 
+/** Like bucketText, but with the burst, which decides how much can be spent at once. */
+export const bucketWithBurst = (owner, name) => t.withBurst(bucketText(owner, name), owner[`${name}_burst`]);
+
 /** Returns the milliseconds of a text such as "1m30s". */
 export function parseDuration(text, field) {
   if (text === "0") return 0;
@@ -83,7 +86,8 @@ function bucket(name, defaultBurst, read = (owner) => owner[name]) {
       return {
         [name]: parseCount(amount, name),
         [period]: parseDuration(time in UNITS ? `1${time}` : time, name),
-        [burst]: form[burst] ? parseCount(form[burst], burst) : null,
+        // Without a burst, the server would keep the one that the user has just cleared.
+        [burst]: form[burst] ? parseCount(form[burst], burst) : defaultBurst(Number(amount)),
       };
     },
   };
@@ -91,6 +95,7 @@ function bucket(name, defaultBurst, read = (owner) => owner[name]) {
 
 const rateBurst = () => 1;
 const budgetBurst = (amount) => Math.max(1, Math.floor(amount / 20));
+const groupBudgetBurst = (amount) => amount;
 
 /** The settings of a semaphore. Redis mode has no groups. */
 export const semaphoreSettings = (mode) => [
@@ -104,14 +109,14 @@ export const semaphoreSettings = (mode) => [
   count("max_waiters"),
   bucket("rate", rateBurst),
   bucket("budget", budgetBurst),
-  ...(mode === "redis" ? [] : [bucket("group_rate", rateBurst), bucket("group_budget", budgetBurst)]),
+  ...(mode === "redis" ? [] : [bucket("group_rate", rateBurst), bucket("group_budget", groupBudgetBurst)]),
 ];
 
 export const GROUP_SETTINGS = [
   exactCount("limit", (group) => group.own_limit),
   exactCount("weight", (group) => (group.weight > 1 ? group.weight : -1)),
   bucket("rate", rateBurst, (group) => group.own_rate),
-  bucket("budget", budgetBurst, (group) => group.own_budget),
+  bucket("budget", groupBudgetBurst, (group) => group.own_budget),
 ];
 
 /** Rejects a default lease above the maximum. The server would too, but it does not know the form's fields. */

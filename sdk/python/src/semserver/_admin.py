@@ -18,7 +18,8 @@ class Rate(NamedTuple):
     """A token bucket that gains `amount` tokens evenly over `period` seconds. `Rate(0, 0)` switches it off.
 
     As a `rate` it counts grants, and as a `budget` it counts their costs. The bucket holds at most `burst` tokens: by
-    default 1 for a rate, and a twentieth of `amount` for a budget.
+    default 1 for a rate, a twentieth of `amount` for the budget of a semaphore, and `amount` for that of a group.
+    A change without `burst` keeps one that differs from the default.
     """
 
     amount: int

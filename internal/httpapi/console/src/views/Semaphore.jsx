@@ -124,7 +124,10 @@ function Details({ semaphore, mode }) {
     </>
   );
   const settings = toForm(semaphoreSettings(mode), semaphore);
-  for (const name of ["rate", "budget", "group_rate", "group_budget"]) settings[name] &&= bucketText(semaphore, name);
+  for (const name of ["rate", "budget", "group_rate", "group_budget"]) {
+    settings[name] &&= bucketText(semaphore, name);
+    settings[`${name}_burst`] = settings[name] && formatNumber(semaphore[`${name}_burst`]);
+  }
   const hold = averageHold(semaphore);
   return (
     <Card title={t.details}>

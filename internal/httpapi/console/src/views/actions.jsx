@@ -17,14 +17,14 @@ import {
 } from "../settings.js";
 
 /** The inputs of a form, with their first texts. The one that is named by focus gets the focus. */
-function Inputs({ texts, placeholders = {}, focus }) {
+function Inputs({ texts, placeholders = {}, hints = t.settingHint, focus }) {
   return (
     <div class="fields">
       {Object.entries(texts).map(([name, text]) => (
         <Field
           name={name}
           label={t.setting[name]}
-          hint={t.settingHint[name]}
+          hint={hints[name]}
           defaultValue={text}
           placeholder={placeholders[name]}
           autofocus={name === focus}
@@ -95,6 +95,8 @@ const groupDefaults = (semaphore) => ({
   budget: semaphore.group_budget > 0 ? bucketText(semaphore, "group_budget", String) : undefined,
 });
 
+const groupHints = () => ({ ...t.settingHint, budget_burst: t.settingHint.group_budget_burst });
+
 export function addGroup(semaphore) {
   const settings = GROUP_SETTINGS;
   const empty = toForm(settings, {});
@@ -107,7 +109,7 @@ export function addGroup(semaphore) {
     fields: (
       <>
         <Inputs texts={{ group: "" }} />
-        <Inputs texts={empty} placeholders={groupDefaults(semaphore)} />
+        <Inputs texts={empty} placeholders={groupDefaults(semaphore)} hints={groupHints()} />
       </>
     ),
     async run(form) {
@@ -136,7 +138,7 @@ export function editGroup(semaphore, group, focus) {
     title: t.editGroupTitle(groupName(group)),
     hint: t.editGroupHint,
     wide: true,
-    fields: <Inputs texts={before} placeholders={groupDefaults(semaphore)} focus={focus} />,
+    fields: <Inputs texts={before} placeholders={groupDefaults(semaphore)} hints={groupHints()} focus={focus} />,
     async run(form) {
       if (Object.keys(bodyFor(form)).length === 0) return;
 

@@ -6,7 +6,7 @@ import { largest, Table } from "../components/Table.jsx";
 import { usePoll, useSettled } from "../hooks.js";
 import { formatNumber, NONE, t } from "../i18n.js";
 import { clientName, groupName, groupReason, looksStuck } from "../reasons.js";
-import { bucketText, durationText } from "../settings.js";
+import { bucketWithBurst, durationText } from "../settings.js";
 import * as actions from "./actions.jsx";
 
 const CLIENT = {
@@ -173,8 +173,8 @@ export function Groups({ semaphore, groups, may, button }) {
   function limits(row) {
     const parts = [
       row.weight !== 1 && `${t.setting.weight} ${row.weight}`,
-      row.rate > 0 && `${t.setting.rate} ${bucketText(row, "rate")}`,
-      row.budget > 0 && `${t.setting.budget} ${bucketText(row, "budget")}`,
+      row.rate > 0 && `${t.setting.rate} ${bucketWithBurst(row, "rate")}`,
+      row.budget > 0 && `${t.setting.budget} ${bucketWithBurst(row, "budget")}`,
       row.budget > 0 && `${t.budgetAvailable} ${formatNumber(row.budget_available)}`,
     ].filter(Boolean);
     return parts.length > 0 ? parts.map((part) => <div>{part}</div>) : NONE;

@@ -10,7 +10,7 @@ import java.util.Objects;
  *
  * @param amount how many tokens the bucket gains evenly over one period
  * @param period the length of that period
- * @param burst the most tokens that the bucket holds, or 0 for the default
+ * @param burst the most tokens that the bucket holds, or 0 to {@linkplain #Rate(long, Duration) leave it out}
  */
 public record Rate(long amount, Duration period, long burst) {
     /** Switches the limit off. */
@@ -27,7 +27,10 @@ public record Rate(long amount, Duration period, long burst) {
         }
     }
 
-    /** Creates a bucket with the default burst, which is 1 for a rate, and a twentieth of the amount for a budget. */
+    /**
+     * Creates a bucket without a burst. The default is 1 for a rate, a twentieth of the amount for the budget of a
+     * semaphore, and the whole amount for that of a group. A bucket that already has another burst keeps it.
+     */
     public Rate(long amount, Duration period) {
         this(amount, period, 0);
     }
