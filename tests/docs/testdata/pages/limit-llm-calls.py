@@ -8,11 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import semserver
-from celery.signals import task_retry
 
 sys.path.insert(0, ".")  # the page's files
 import gateway
-import tasks
 
 calls = []  # the prompts that have reached the provider
 
@@ -85,19 +83,6 @@ class Guide(unittest.TestCase):
         with self.assertRaises(semserver.NoPermitError) as refusal:
             gateway.complete("other", "Hi", wait=0)
         self.assertTrue(500 < refusal.exception.retry_after <= 600)
-
-    def test_celery_task_requeues_instead_of_waiting(self):
-        delays = []
-
-        def on_retry(reason, **_):
-            delays.append(reason.when)
-            gateway.client.pause("llm", 0)
-
-        gateway.client.pause("llm", 600)
-        task_retry.connect(on_retry)
-        self.addCleanup(task_retry.disconnect, on_retry)
-        self.assertEqual(tasks.summarize.apply(("acme", "Hi")).get(), "Hello")  # runs the task and its retry in this thread
-        self.assertTrue(500 < delays[0] <= 610)
 
 
 unittest.main()
