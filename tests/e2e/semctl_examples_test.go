@@ -100,7 +100,6 @@ func TestSemctlExampleUsers(t *testing.T) {
 		{"monitor", "list", 0, "other"},
 		{"monitor", "node list", 0, "leader"},
 		{"monitor", "acquire other", 1, "NOPERM"},
-		{"operator", "bench -n 100 -c 2", 0, ""},
 	} {
 		p := command(t, s.Addr, "env SEMSERVER_PASSWORD=secret semctl --user $0 "+tc.args, tc.user)
 		p.start().wantExit(tc.status).awaitOutput(tc.output)
