@@ -34,7 +34,8 @@ func TestStalledClientsShareOneBudget(t *testing.T) {
 	for i := range 100 {
 		channels = append(channels, fmt.Sprintf("%01024d", i))
 	}
-	shortWait := request("SEM.ACQUIRE k WAIT 1 ASYNC tag LABEL " + text[:1024])
+	// With a longer label, most clients would get QUEUEFULL, and occupy too little to be disconnected.
+	shortWait := request("SEM.ACQUIRE k WAIT 1 ASYNC tag LABEL " + text[:200])
 
 	for name, attack := range map[string]struct {
 		send  string
@@ -47,7 +48,7 @@ func TestStalledClientsShareOneBudget(t *testing.T) {
 		"unfinished transaction":     {send: "MULTI\n" + strings.Repeat(request("ECHO", text[:4096]), 25), reads: true},
 		"input behind a wait":        {send: request("SEM.ACQUIRE k WAIT 1000") + strings.Repeat("PING\n", 20_000)},
 		"subscriptions":              {send: "SUBSCRIBE " + strings.Join(channels, "\nSUBSCRIBE ") + "\n", reads: true},
-		"unfetched results of waits": {send: strings.Repeat(shortWait, 70), reads: true},
+		"unfetched results of waits": {send: strings.Repeat(shortWait, 150), reads: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, r *testServer) {
