@@ -45,7 +45,8 @@ A request that gets no permit within --wait is answered with 429 and
 Retry-After. If no server is available, the answer is 503.
 
 A request takes its cost from the semaphore's budget. It costs nothing if it
-does not reach the upstream, or gets a 4xx from it.
+does not reach the upstream, or gets a 4xx from it. With --cost-from-usage,
+a 5xx is free too, and only a POST or a WebSocket can cost anything.
 
 The proxy trusts the headers that you name. If callers can set them, they can
 invent groups, and choose their own priority and cost.

@@ -225,6 +225,11 @@ func (p *Proxy) limits(r *http.Request) ([]semhttp.Limit, error) {
 		return nil, err
 	}
 
+	// Such a request will cost nothing, so its estimate must not hold others back while it runs.
+	if p.config.CostFromUsage && !mayUseTokens(r) {
+		options = append(options, client.Cost(1))
+	}
+
 	// Later options win. So --label overrides the default label, and the headers override the flags.
 	limits := slices.Clone(p.config.Limits)
 	label := []client.Option{client.Label(labelOf(r))}

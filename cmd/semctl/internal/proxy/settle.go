@@ -47,7 +47,7 @@ func (p *Proxy) meterResponse(resp *http.Response) *usage.Scanner {
 // settle replaces the estimate of a request that has ended, if its real cost is known.
 func (p *Proxy) settle(r *http.Request) {
 	ex := exchangeOf(r)
-	if ex.costsNothing() {
+	if p.costsNothing(r) {
 		settleAll(r, 0)
 		return
 	}
@@ -78,12 +78,29 @@ func settleAll(r *http.Request, cost int64) {
 	}
 }
 
-// costsNothing reports whether the upstream has refused the request, or has never got all of it.
-func (ex *exchange) costsNothing() bool {
-	if status := ex.meter.status; status != 0 {
+// mayUseTokens reports whether a request can make a model work. Other requests only look things up, and a usage in their
+// response is that of an earlier call.
+func mayUseTokens(r *http.Request) bool { return r.Method == http.MethodPost || offersWebSocket(r) }
+
+// costsNothing reports whether a request that has ended gets its whole estimate back.
+func (p *Proxy) costsNothing(r *http.Request) bool {
+	ex := exchangeOf(r)
+	status := ex.meter.status
+
+	if p.config.CostFromUsage {
+		// An offer of a WebSocket that the upstream has ignored is an ordinary request.
+		isCall := r.Method == http.MethodPost || status == http.StatusSwitchingProtocols
+		if !isCall || status >= http.StatusBadRequest {
+			return true
+		}
+	}
+
+	// A 4xx is a refusal. A service other than a model may have done its work before a 5xx.
+	if status != 0 {
 		return status >= http.StatusBadRequest && status < http.StatusInternalServerError
 	}
 
+	// Without a response, the request is free only if the upstream has never got all of it.
 	bodyIsCutOff := ex.body != nil && ex.body.currentState() == bodyFailed
 	return bodyIsCutOff || !ex.meter.connected.Load()
 }
@@ -92,10 +109,9 @@ func (ex *exchange) costsNothing() bool {
 func (p *Proxy) reportMissingUsage(r *http.Request) {
 	p.metrics.missingUsage.Inc()
 
-	// Other methods only look things up, such as the list of models.
 	ex := exchangeOf(r)
 	succeeded := ex.meter.status == http.StatusOK && r.Context().Err() == nil && ex.hangUp.caller.Err() == nil
-	if succeeded && r.Method == http.MethodPost {
+	if succeeded {
 		p.warnings.Warn("a response has no usage, so its estimate stands; OpenAI's streams need stream_options.include_usage")
 	}
 }

@@ -67,7 +67,7 @@ func TestResponseDecidesTheCost(t *testing.T) {
 		{"no usage", true, answer(200, "text/event-stream", "data: "+noUsage+"\n\n"), estimate, 1, true},
 		{"not JSON", true, answer(200, "text/plain", usageOf42), estimate, 1, true},
 		{"401", true, answer(401, "application/json", usageOf42), 0, 0, false},
-		{"500", true, answer(500, "application/json", noUsage), estimate, 1, false},
+		{"529", true, answer(529, "application/json", noUsage), 0, 0, false},
 		{"no response", true, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, estimate, 1, false},
 
 		{"200 without the flag", false, answer(200, "application/json", usageOf42), estimate, 0, false},
@@ -89,6 +89,47 @@ func TestResponseDecidesTheCost(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOnlyAPostOrAWebSocketUsesTokens(t *testing.T) {
+	t.Run("list of models", func(t *testing.T) {
+		finish := make(chan struct{})
+		f := start(t, stream(finish, nil), withEstimate, withUsage)
+		f.setBudget(50_000)
+
+		f.send("GET /v1/models").response()
+		f.wantCost(0, 1)
+
+		close(finish)
+		f.wantCost(1, 0)
+		f.awaitMetric("missing_usage_total 0")
+	})
+	t.Run("polling", func(t *testing.T) {
+		f := start(t, func(w http.ResponseWriter, r *http.Request) {
+			body := usageOf42
+			if r.Method == http.MethodPost {
+				body = `{"status":"queued","usage":null}`
+			}
+			answer(200, "application/json", body)(w, r)
+		}, withEstimate, withUsage)
+		f.setBudget(50_000)
+
+		f.send("POST /v1/responses").want(http.StatusOK, "queued")
+		for range 20 {
+			f.send("GET /v1/responses/1").want(http.StatusOK, "42")
+		}
+		f.send("GET /v1/responses/1", "Connection: Upgrade", "Upgrade: websocket").want(http.StatusOK, "42")
+
+		f.wantCost(22, estimate)
+	})
+	t.Run("WebSocket", func(t *testing.T) {
+		f := start(t, upgraded(echo), withEstimate, withUsage)
+		f.setBudget(50_000)
+
+		f.upgrade().Close()
+
+		f.wantCost(1, estimate)
+	})
 }
 
 func TestUsageSpendsTheBudget(t *testing.T) {

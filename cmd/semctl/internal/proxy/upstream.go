@@ -67,8 +67,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 
 	// The proxy cannot see what passes after an upgrade. With h2c, one permit would carry any number of requests, and the
 	// caller could set their tokens. A server may ignore an upgrade, so callers that offer one still get their response.
-	isWebSocket := strings.EqualFold(r.Header.Get("Upgrade"), "websocket") && r.ContentLength == 0
-	if !isWebSocket {
+	if !offersWebSocket(r) {
 		r.Header.Del("Upgrade")
 	}
 
@@ -86,6 +85,10 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	stop := context.AfterFunc(r.Context(), body.abandon)
 	defer stop()
 	p.upstream.ServeHTTP(w, r)
+}
+
+func offersWebSocket(r *http.Request) bool {
+	return strings.EqualFold(r.Header.Get("Upgrade"), "websocket") && r.ContentLength == 0
 }
 
 // closeIfBodyIsUnread makes a response the last one on its connection, unless the body of r has been read to its end.
