@@ -2,6 +2,7 @@ package semhttp
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -27,9 +28,10 @@ const lingerTimeout = 5 * time.Second
 // [http.TimeoutHandler] around this handler and not inside it, and serve a hijacked connection before you return.
 // The Handler sets no timeouts. Without those of your [http.Server], a caller that stalls keeps its permits.
 //
-// With HTTP/1, net/http notices that a caller has hung up only after the request's body has been read. So the Handler reads
-// a body of up to 8 MiB while its request waits; see Limiter.MaxBufferBytes. A request with a larger body stays in the queue
-// after its caller has left. It gets its permits, and is canceled when next reads its body.
+// With HTTP/1, the Handler reads the body before the request queues; see Limiter.MaxBufferBytes. So a slow upload holds no
+// permit, and net/http, which notices a hang-up only after the body, can cancel a waiting request. A caller must not wait
+// for the response before it ends its body. A body of more than 8 MiB queues once that much has arrived, and stays in the
+// queue if its caller leaves. With HTTP/2, a request queues at once, so that streams in both directions work.
 func (l *Limiter) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		limits, err := l.Limits(r)
@@ -42,10 +44,8 @@ func (l *Limiter) Handler(next http.Handler) http.Handler {
 			return
 		}
 
-		h := newHold(r.Context())
-		r, stopReading := l.readAhead(r, limits[0], h.endWait)
-		err = l.acquire(h, limits)
-		stopReading()
+		r = r.WithContext(r.Context()) // a shallow copy, because a handler must not change its request
+		h, err := l.admit(r, limits)
 		if err != nil {
 			l.reject(w, r, err)
 			return
@@ -66,6 +66,24 @@ func (l *Limiter) Handler(next http.Handler) http.Handler {
 			abort(w)
 		}
 	})
+}
+
+// admit reads the body of a request, and then acquires its permits. It replaces r.Body, even if it fails.
+func (l *Limiter) admit(r *http.Request, limits []Limit) (*hold, error) {
+	if !hasHTTP1Body(r) {
+		return l.acquire(r.Context(), limits, nil)
+	}
+
+	body := &bufferedBody{ReadCloser: r.Body}
+	r.Body = body
+	group := client.DemandOf(limits[0].Options...).Group
+	err := l.buffer(body, group)
+	defer l.buffers.release(group, body.reserved) // after the wait, the permits limit the number of bodies
+
+	if errors.Is(err, errUnreadableBody) {
+		return nil, errors.Join(err, context.Cause(r.Context()))
+	}
+	return l.acquire(r.Context(), limits, err)
 }
 
 // abort breaks off a response, so that the caller sees an error. It does not return.

@@ -48,11 +48,10 @@ func TestHandlerReleasesAfterAPanic(t *testing.T) {
 
 func TestCallerThatHangsUpLeavesTheQueue(t *testing.T) {
 	requests := map[string]string{
-		"no body":         plainGet,
-		"long prompt":     post(strings.Repeat("x", 40_000)),
-		"largest body":    post(strings.Repeat("x", maxReadAhead)),
-		"chunked body":    chunkedStart + strings.Repeat(chunk("0123456789"), 40_000) + chunkedEnd,
-		"unfinished body": strings.TrimSuffix(post("start and end"), "end"),
+		"no body":      plainGet,
+		"long prompt":  post(strings.Repeat("x", 40_000)),
+		"largest body": post(strings.Repeat("x", maxBufferedBody)),
+		"chunked body": chunkedStart + strings.Repeat(chunk("0123456789"), 40_000) + chunkedEnd,
 	}
 	for name, request := range requests {
 		t.Run(name, func(t *testing.T) {
@@ -84,7 +83,7 @@ func TestBodySurvivesTheWait(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		w.Write(body)
 	}
-	for _, size := range []int{1, minBlock, maxBlock + 1, maxReadAhead, maxReadAhead + 2*maxBlock} {
+	for _, size := range []int{1, minBlock, maxBlock + 1, maxBufferedBody, maxBufferedBody + 2*maxBlock} {
 		var text strings.Builder
 		for i := 0; text.Len() < size; i++ {
 			text.WriteString(strconv.Itoa(i))
@@ -98,7 +97,7 @@ func TestBodySurvivesTheWait(t *testing.T) {
 				conn := send(t, f.serveLimited(echo), "")
 				go io.WriteString(conn, request) // a body beyond the limit blocks until the grant
 				f.await("s", "waiters", 1)
-				if held := f.reservedBytes(); held > maxReadAhead+maxBlock {
+				if held := f.reservedBytes(); held > maxBufferedBody+maxBlock {
 					t.Errorf("the waiting request holds %d bytes", held)
 				}
 
@@ -166,35 +165,42 @@ func TestOneGroupCannotTakeAllMemoryForBodies(t *testing.T) {
 	f.await("s", "waiters", 2)
 }
 
-func TestCallerMayAwaitTheResponseBeforeItSendsTheRest(t *testing.T) {
+func TestUnfinishedBodyTakesNoPermitAndOnlyItsBytes(t *testing.T) {
 	f := setup(t)
+	server := f.serveLimited(func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) })
+	var stalled []*rawConn
+	for range 10 {
+		conn := send(t, server, "POST / HTTP/1.1\r\nHost: test\r\nExpect: 100-continue\r\nContent-Length: 8388608\r\n\r\n")
+		wantEqual(t, "status", conn.response().StatusCode, http.StatusContinue)
+		stalled = append(stalled, conn)
+	}
+	stalled[0].write("start")
+	testutil.Until(t, "5 bytes are counted", func() bool { return f.reservedBytes() == 5 })
+
+	// The permit is free, and another request has room to wait for it.
 	other := f.occupy("s")
-	server := f.serveLimited(func(w http.ResponseWriter, r *http.Request) {
-		controller := http.NewResponseController(w)
-		controller.EnableFullDuplex()
-		word := make([]byte, 4)
-		for {
-			if _, err := io.ReadFull(r.Body, word); err != nil {
-				return
-			}
-			w.Write(word)
-			controller.Flush()
-		}
-	})
-	conn := send(t, server, chunkedStart+chunk("ping"))
+	conn := send(t, server, post("prompt"))
 	f.await("s", "waiters", 1)
 	wantErr(t, other.Release(), nil)
+	wantEqual(t, "body", readAll(t, conn.response().Body), "prompt")
 
-	resp := conn.response()
-	wantNext(t, resp.Body, "ping")
-	conn.write(chunk("pong") + chunkedEnd)
-	wantEqual(t, "rest", readAll(t, resp.Body), "pong")
+	stalled[0].Close()
+	testutil.Until(t, "the memory is returned", func() bool { return f.reservedBytes() == 0 })
+}
+
+func TestMalformedBodyTakesNoPermit(t *testing.T) {
+	f := setup(t)
+
+	resp := send(t, f.serveLimited(ok), chunkedStart+chunk("start")+"no size\r\n").response()
+
+	wantRejection(t, resp, http.StatusBadRequest, "ERR")
+	wantEqual(t, "grants", f.info("s").Counters.GrantsImmediate, 0)
 }
 
 func TestRejectionReachesACallerThatIsStillSending(t *testing.T) {
 	requests := map[string]string{
 		"large body":      post(strings.Repeat("x", 16<<20)),
-		"unfinished body": chunkedStart + chunk("start"),
+		"unfinished body": chunkedStart + chunk(strings.Repeat("x", maxBufferedBody+1)),
 	}
 	for name, request := range requests {
 		t.Run(name, func(t *testing.T) {

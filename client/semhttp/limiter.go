@@ -50,7 +50,7 @@ type Limiter struct {
 	// a [client.OnWait] in the options turns it off.
 	Wait time.Duration
 
-	// MaxBufferBytes limits the memory for the bodies of all waiting requests. A request whose body does not
+	// MaxBufferBytes limits the bytes that have arrived for all requests without a permit. A request whose body does not
 	// fit gets only permits that are free, and otherwise fails with [ErrBufferFull]. If it is zero, the limit is 64 MiB.
 	//
 	// A [client.Group] gets no more of it once it has as much as is still free. So one tenant can take about half, and the
@@ -61,7 +61,7 @@ type Limiter struct {
 	// The default sends [RejectionFor](err). If that has status 500, it also logs err with the default logger of log/slog.
 	ErrorHandler func(w http.ResponseWriter, r *http.Request, err error)
 
-	// buffers counts the memory that is reserved for the bodies of waiting requests.
+	// buffers counts the bytes under MaxBufferBytes.
 	buffers bufferAccount
 
 	// pauses maps the name of a semaphore to its *pauses, while they are fresh.
@@ -82,45 +82,43 @@ func Permits(ctx context.Context) []*client.Permit {
 
 // hold contains the permits of one request, and cancels the request if one is lost.
 type hold struct {
-	request context.Context
 	permits []*client.Permit
 	ctx     context.Context // ends with the request, at the release, or with a *client.LostError
 	cancel  context.CancelCauseFunc
 	unwatch []func() bool // unwatch[i] stops watching for the loss of permits[i]
-
-	// mayWait ends with ctx, or with the cause that is passed to endWait. After that, the request takes only free permits.
-	mayWait context.Context
-	endWait context.CancelCauseFunc
 }
 
-// newHold returns an empty hold for a request with the given context. Pass it to acquire.
-func newHold(ctx context.Context) *hold {
-	h := &hold{request: ctx}
+// acquire waits for a permit of each limit, and holds none if it fails. If ctx has ended by then, the error matches both its
+// Err and its cause.
+//
+// If cannotWait is not nil, acquire takes only permits that are free, and gives it as the reason of a refusal.
+func (l *Limiter) acquire(ctx context.Context, limits []Limit, cannotWait error) (*hold, error) {
+	h := &hold{}
 	h.ctx, h.cancel = context.WithCancelCause(ctx)
-	h.mayWait, h.endWait = context.WithCancelCause(h.ctx)
-	return h
-}
 
-// acquire waits for a permit of each limit. If it fails, h holds none. If the request's context has ended by then, the error
-// matches both its Err and its cause.
-func (l *Limiter) acquire(h *hold, limits []Limit) error {
-	if err := l.acquireAll(h, limits); err != nil {
+	if err := l.acquireAll(h, limits, cannotWait); err != nil {
 		h.refund()
-		if ended := h.request.Err(); ended != nil && !errors.Is(err, ended) {
-			return fmt.Errorf("%w: %w", ended, err)
+		if ended := ctx.Err(); ended != nil && !errors.Is(err, ended) {
+			return nil, fmt.Errorf("%w: %w", ended, err)
 		}
-		return err
+		return nil, err
 	}
 
 	h.ctx = context.WithValue(h.ctx, permitsKey{}, h.permits)
-	return nil
+	return h, nil
 }
 
-// acquireAll adds a permit of each limit to h, and stops at the first error.
-func (l *Limiter) acquireAll(h *hold, limits []Limit) error {
+// acquireAll adds a permit of each limit to h, and stops at the first error. The loss of an earlier permit is one.
+func (l *Limiter) acquireAll(h *hold, limits []Limit, cannotWait error) error {
 	start := time.Now()
 	for _, limit := range limits {
-		p, err := l.acquireOne(h, limit, l.waitLeft(start))
+		var p *client.Permit
+		var err error
+		if cannotWait != nil {
+			p, err = l.try(h.ctx, limit, cannotWait)
+		} else {
+			p, err = l.await(h.ctx, limit, l.waitLeft(start))
+		}
 		if err != nil {
 			return fmt.Errorf("acquire %q: %w", limit.Name, err)
 		}
@@ -145,19 +143,23 @@ func (l *Limiter) waitLeft(start time.Time) time.Duration {
 	}
 }
 
-// acquireOne waits for the permit of one limit. The loss of an earlier permit ends the wait.
-func (l *Limiter) acquireOne(h *hold, limit Limit, wait time.Duration) (*client.Permit, error) {
-	options := slices.Concat([]client.Option{l.watchPauses(limit, wait, h.endWait)}, limit.Options)
-	p, err := l.Client.Acquire(h.mayWait, limit.Name, append(options, client.Wait(wait))...)
-	if !errors.Is(err, client.ErrQueueFull) && !errors.Is(err, errLongPause) {
-		return p, err
-	}
+// await waits for the permit of one limit.
+func (l *Limiter) await(ctx context.Context, limit Limit, wait time.Duration) (*client.Permit, error) {
+	waiting, endWait := context.WithCancelCause(ctx)
+	defer endWait(nil)
 
-	// The queue or the buffer is full, or a pause outlasts the wait. Ask again without waiting, because a permit may be free,
-	// and because only that refusal says which limit is in the way, and for how long. The second try overtakes no waiter, so
-	// if it gets a permit, that is fair.
-	reason := err
-	p, err = l.Client.Acquire(h.ctx, limit.Name, append(options, client.Wait(0))...)
+	options := slices.Concat([]client.Option{l.watchPauses(limit, wait, endWait)}, limit.Options)
+	p, err := l.Client.Acquire(waiting, limit.Name, append(options, client.Wait(wait))...)
+	if errors.Is(err, client.ErrQueueFull) || errors.Is(err, errLongPause) {
+		return l.try(ctx, limit, err) // only its refusal says which limit is in the way, and for how long
+	}
+	return p, err
+}
+
+// try takes a free permit for a request that cannot wait for the given reason. It overtakes no waiter.
+func (l *Limiter) try(ctx context.Context, limit Limit, reason error) (*client.Permit, error) {
+	options := slices.Concat(limit.Options, []client.Option{client.Wait(0)})
+	p, err := l.Client.Acquire(ctx, limit.Name, options...)
 	if refusal, ok := errors.AsType[*client.NoPermitError](err); ok {
 		refusal.Reason = reason
 	}

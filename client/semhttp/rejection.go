@@ -32,7 +32,7 @@ type Rejection struct {
 //
 //	429 NOPERMIT     the request has waited for Limiter.Wait, a pause outlasts that, or an operator has canceled it
 //	429 QUEUEFULL    the queue is full, or Limiter.MaxBufferBytes is used up
-//	400 ERR          Limiter.Limits has failed, or has returned an invalid option
+//	400 ERR          Limiter.Limits has failed or has returned an invalid option, or the body cannot be read
 //	400 TOOMANY      the request can never be granted, because it exceeds a capacity, group limit or budget
 //	503 UNAVAILABLE  no semserver is available
 //	503 OOM          semserver has reached its memory quota
@@ -55,6 +55,8 @@ func RejectionFor(err error) Rejection {
 	}
 
 	switch {
+	case errors.Is(err, errUnreadableBody):
+		return Rejection{Status: http.StatusBadRequest, Code: "ERR", Message: errUnreadableBody.Error()}
 	case errors.Is(err, client.ErrInvalid):
 		return Rejection{Status: http.StatusBadRequest, Code: "ERR", Message: err.Error()}
 	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrClosed):

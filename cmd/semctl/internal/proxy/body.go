@@ -20,15 +20,15 @@ const (
 	bodyAbandoned           // the request was canceled or answered first
 )
 
-// callerBody is the body of a request that is being forwarded. Its reads fail if the caller stops sending.
+// callerBody is the body of a request. Its reads fail if the caller stops sending.
 //
-// The transport reads it on a goroutine of its own, which can outlive the response.
+// The Limiter reads it first. The transport reads any rest on a goroutine of its own, which can outlive the response.
 type callerBody struct {
 	source     io.ReadCloser
 	controller *http.ResponseController // its methods fail only on a closed connection, and then the reads fail too
 	timeout    time.Duration
 
-	// requestDone is closed when the request ends. It is nil if the upstream expects a body.
+	// requestDone is closed when the request ends. It is nil before beginForwarding, and if the upstream expects a body.
 	requestDone <-chan struct{}
 
 	// Invariant: once the state is bodyComplete, the connection has no read deadline. net/http goes on reading to notice a
@@ -43,14 +43,17 @@ func expectsBody(r *http.Request) bool {
 }
 
 func newCallerBody(w http.ResponseWriter, r *http.Request, timeout time.Duration) *callerBody {
-	b := &callerBody{source: r.Body, controller: http.NewResponseController(w), timeout: timeout}
+	return &callerBody{source: r.Body, controller: http.NewResponseController(w), timeout: timeout}
+}
+
+// beginForwarding prepares the body of r for the transport.
+func (b *callerBody) beginForwarding(r *http.Request) {
 	if !expectsBody(r) {
 		b.requestDone = r.Context().Done()
 	}
 
 	// An upstream can answer before it has read the whole body. By default, net/http would then discard the rest.
 	_ = b.controller.EnableFullDuplex()
-	return b
 }
 
 func (b *callerBody) Read(p []byte) (int, error) {

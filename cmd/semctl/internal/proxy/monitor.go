@@ -47,7 +47,7 @@ func newMetrics() *metrics {
 		}, []string{"result"}),
 		waiting: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "waiting_requests",
-			Help: "Requests that wait for a permit.",
+			Help: "Requests that wait for their body or for a permit.",
 		}),
 		waitSeconds: factory.NewHistogram(prometheus.HistogramOpts{
 			Name:    "wait_seconds",

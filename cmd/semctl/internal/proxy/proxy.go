@@ -58,7 +58,7 @@ type Proxy struct {
 	metrics  *metrics
 	checker  *checker
 
-	limited  http.Handler // waits for the permits, and then calls admit
+	limited  http.Handler // reads the body, waits for the permits, and then calls admit
 	upstream *httputil.ReverseProxy
 
 	inFlight atomic.Int64 // running handlers; unlike http.Server, this includes those of WebSockets
@@ -95,7 +95,7 @@ type exchange struct {
 	hangUp      *hangUpWatch    // nil if the request is exempt
 	waitStart   time.Time       // zero unless the request is waiting
 	keepInDrain func() bool     // exempts the request from rejectWaiters
-	body        *callerBody     // nil until the request is forwarded, and if it has no body
+	body        *callerBody     // nil if the request has no body
 	options     []client.Option // of the first limit; all limits have the same group and estimate
 	meter       meter
 }
@@ -163,7 +163,16 @@ func (p *Proxy) waitAndForward(w http.ResponseWriter, r *http.Request) {
 	ex.keepInDrain = context.AfterFunc(p.waitersAllowed, func() { hangUp.cancel(errShutdown) })
 	p.metrics.waiting.Inc()
 
-	p.limited.ServeHTTP(w, r.WithContext(ctx))
+	r = r.WithContext(ctx) // also a shallow copy, because net/http still needs the original body
+	if r.ContentLength != 0 {
+		ex.body = newCallerBody(w, r, p.config.CallerTimeout)
+		r.Body = ex.body
+
+		// A drain must be able to reject a request whose body is still arriving.
+		unwatch := context.AfterFunc(ctx, ex.body.abandon)
+		defer unwatch()
+	}
+	p.limited.ServeHTTP(w, r)
 }
 
 // endWait records how the wait of a request has ended. Only the first call for a request has an effect.
@@ -280,6 +289,11 @@ func lossOf(r *http.Request) *client.LostError {
 func (p *Proxy) reject(w http.ResponseWriter, r *http.Request, err error) {
 	rejection := rejectionFor(err)
 	p.endWait(r, strings.ToLower(rejection.Code))
+
+	// The connection discards the rest of the body. If the Limiter did that, each read would extend its deadline.
+	if body := exchangeOf(r).body; body != nil {
+		body.abandon()
+	}
 
 	if rejection.Status == http.StatusInternalServerError {
 		p.checker.suspect.Store(true)

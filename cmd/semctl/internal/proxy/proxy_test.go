@@ -225,6 +225,9 @@ func (f *fixture) upgrade() *conn {
 	return c
 }
 
+// withFullBuffer makes the proxy forward a body from its second byte on, as it does a large one after 8 MiB.
+func withFullBuffer(c *Config) { c.MaxBufferBytes = 1 }
+
 func echo(socket net.Conn) { io.Copy(socket, socket) }
 
 func TestRequestReachesTheUpstreamUnchanged(t *testing.T) {
@@ -331,7 +334,7 @@ func TestUpstreamMayAnswerBeforeTheBodyEnds(t *testing.T) {
 		fmt.Fprint(w, "first")
 		w.(http.Flusher).Flush()
 		io.Copy(w, r.Body)
-	})
+	}, withFullBuffer)
 	c := f.send("POST /", "Transfer-Encoding: chunked").write("2\r\nab\r\n")
 
 	resp := c.response()
@@ -376,22 +379,28 @@ func TestHTTP10CallerCanTellWhetherAStreamIsComplete(t *testing.T) {
 func TestEarlyResponseReachesACallerThatIsStillSending(t *testing.T) {
 	sendLate := func(f *fixture) *conn {
 		const size = 16 << 20
-		c := f.send("POST /", fmt.Sprint("Content-Length: ", size))
-		f.await("releases", 1)
-		_, err := c.Write(make([]byte, size))
+		c := f.send("POST /", fmt.Sprint("Content-Length: ", size)).write("ab")
+		f.awaitMetric("wait_seconds_count 1")
+		f.awaitMetric("active_requests 0")
+		_, err := c.Write(make([]byte, size-2))
 		check(f.T, err)
 		return c
 	}
 
+	t.Run("without a permit", func(t *testing.T) {
+		f := start(t, describe, withFullBuffer)
+		f.occupy()
+		sendLate(f).want(http.StatusTooManyRequests, `"code":"QUEUEFULL"`)
+	})
 	t.Run("from the proxy", func(t *testing.T) {
-		f := start(t, describe, func(c *Config) { c.Upstream.Host = "127.0.0.1:1" })
+		f := start(t, describe, withFullBuffer, func(c *Config) { c.Upstream.Host = "127.0.0.1:1" })
 		sendLate(f).want(http.StatusBadGateway, `"code":"UPSTREAM"`)
 	})
 	t.Run("from the upstream, in chunks", func(t *testing.T) {
 		f := start(t, func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "too large", http.StatusRequestEntityTooLarge)
 			w.(http.Flusher).Flush()
-		})
+		}, withFullBuffer)
 		sendLate(f).want(http.StatusRequestEntityTooLarge, "too large")
 	})
 }
@@ -542,8 +551,8 @@ func TestRequestKeepsItsPermitAfterAHangUp(t *testing.T) {
 
 func TestGetWithABrokenBodyKeepsItsPermit(t *testing.T) {
 	tests := map[string]struct{ header, start, rest string }{
-		"cut off":   {"Content-Length: 2", "x", ""},
-		"malformed": {"Transfer-Encoding: chunked", "1\r\nx\r\n", "no size\r\n"},
+		"cut off":   {"Content-Length: 3", "xy", ""},
+		"malformed": {"Transfer-Encoding: chunked", "2\r\nxy\r\n", "no size\r\n"},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -552,7 +561,7 @@ func TestGetWithABrokenBodyKeepsItsPermit(t *testing.T) {
 				close(arrived)
 				time.Sleep(200 * time.Millisecond) // the work, which ignores the body
 				w.Header().Set("Connection", "close")
-			}, withEstimate)
+			}, withEstimate, withFullBuffer)
 			f.setBudget(50_000)
 
 			c := f.send("GET /", test.header).write(test.start)
@@ -599,7 +608,7 @@ func TestLostPermitEndsTheRequest(t *testing.T) {
 		f.awaitMetric("lost_permits_total 1")
 	})
 	t.Run("while the caller's body is stalled", func(t *testing.T) {
-		f := start(t, describe, shortLease)
+		f := start(t, describe, shortLease, withFullBuffer)
 		c := f.send("POST /", "Content-Length: 100").write("start")
 		takeAway(f)
 		c.want(http.StatusServiceUnavailable, `"code":"NOTHELD"`)
@@ -621,11 +630,21 @@ func TestLostPermitEndsTheRequest(t *testing.T) {
 	})
 }
 
+func TestCallerThatSendsNoBodyGetsNoPermit(t *testing.T) {
+	f := start(t, describe, func(c *Config) { c.CallerTimeout = time.Second })
+
+	c := f.send("POST /", "Content-Length: 100")
+
+	c.want(http.StatusBadRequest, "cannot read the body")
+	c.wantClosed()
+	f.await("grants_immediate", 0)
+}
+
 func TestCallerThatStallsLosesItsPermit(t *testing.T) {
 	impatient := func(c *Config) { c.CallerTimeout = time.Second }
 
 	t.Run("sending", func(t *testing.T) {
-		f := start(t, describe, impatient)
+		f := start(t, describe, impatient, withFullBuffer)
 		c := f.send("POST /", "Content-Length: 100").write("start")
 		f.await("releases", 1)
 		c.wantClosed()
@@ -855,10 +874,12 @@ func TestDrainRejectsWaitersAndThenEndsTheRest(t *testing.T) {
 	f := start(t, upgraded(echo), func(c *Config) { c.DrainTimeout = 2 * time.Second })
 	running := f.upgrade()
 	waiting := f.send("GET /")
-	f.await("waiters", 1)
+	uploading := f.send("POST /", "Content-Length: 100").write("start")
+	f.awaitMetric("waiting_requests 2")
 
 	f.signal()
 
+	uploading.want(http.StatusServiceUnavailable, `"code":"SHUTDOWN"`)
 	waiting.want(http.StatusServiceUnavailable, `"code":"SHUTDOWN"`)
 	must(io.ReadAll(running.reader))
 	check(t, f.stop())

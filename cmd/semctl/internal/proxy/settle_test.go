@@ -211,10 +211,10 @@ func TestRequestThatDoesNotReachTheUpstreamCostsNothing(t *testing.T) {
 		f := start(t, func(_ http.ResponseWriter, r *http.Request) {
 			close(arrived)
 			io.Copy(io.Discard, r.Body)
-		}, withEstimate)
+		}, withEstimate, withFullBuffer)
 		f.setBudget(50_000)
 
-		c := f.send("POST /", "Transfer-Encoding: chunked").write("1\r\n{\r\n")
+		c := f.send("POST /", "Transfer-Encoding: chunked").write("2\r\n{}\r\n")
 		<-arrived
 		c.write("no size\r\n").want(http.StatusBadRequest, "ERR")
 		f.wantCost(1, 0)

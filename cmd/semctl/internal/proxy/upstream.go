@@ -71,19 +71,13 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del("Upgrade")
 	}
 
-	if r.ContentLength == 0 {
-		p.upstream.ServeHTTP(w, r)
-		return
+	if body := exchangeOf(r).body; body != nil {
+		body.beginForwarding(r)
+
+		// A canceled request ends only when the transport's read of the body does. Until then, it would keep its other permits.
+		stop := context.AfterFunc(r.Context(), body.abandon)
+		defer stop()
 	}
-
-	body := newCallerBody(w, r, p.config.CallerTimeout)
-	exchangeOf(r).body = body
-	r = r.WithContext(r.Context()) // a shallow copy, because net/http still needs the original body
-	r.Body = body
-
-	// A canceled request ends only when the transport's read of the body does. Until then, it would keep its other permits.
-	stop := context.AfterFunc(r.Context(), body.abandon)
-	defer stop()
 	p.upstream.ServeHTTP(w, r)
 }
 
