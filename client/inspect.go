@@ -117,6 +117,16 @@ func (c *Client) Groups(ctx context.Context, name string) iter.Seq2[GroupInfo, e
 	})
 }
 
+// FindGroup returns one of the groups that [Client.Groups] lists, and reports whether it is among them. It takes one short
+// command, however many groups there are.
+func (c *Client) FindGroup(ctx context.Context, name, group string) (GroupInfo, bool, error) {
+	_, rows, err := fetchPage[GroupInfo](ctx, c, "SEM.GROUPS", name, "GROUP", group)
+	if err != nil || len(rows) == 0 {
+		return GroupInfo{}, false, err
+	}
+	return rows[0], true, nil
+}
+
 // Names iterates over the semaphore names that match a glob pattern, in no particular order.
 func (c *Client) Names(ctx context.Context, pattern string) iter.Seq2[string, error] {
 	return paginate(func(cursor string) (string, []string, error) {

@@ -224,15 +224,15 @@ func (s *State) listGroups(sem *semState, req semaphore.Groups) *semaphore.Group
 	page := &semaphore.GroupPage{}
 	sc := sem.rec.scheduler
 	if sc == nil {
-		if req.Cursor == 0 {
+		if req.Cursor == 0 && req.Group == "" {
 			page.Rows = sem.plainGroup()
 		}
 		return page
 	}
 
-	page.Next = list(sc.groups.Ascend, req.Cursor, req.Count, func(stored storedGroup) {
-		g := sc.byName.get(stored.name)
-		if !g.listed() {
+	add := func(name string) {
+		g := sc.byName.get(name)
+		if g == nil || !g.listed() {
 			return
 		}
 		current := sc.currentThrottle(g, s.now)
@@ -256,7 +256,13 @@ func (s *State) listGroups(sem *semState, req semaphore.Groups) *semaphore.Group
 			row.WaitReason = sem.waitReason(w.demand(), s.now)
 		}
 		page.Rows = append(page.Rows, row)
-	})
+	}
+
+	if req.HasGroup {
+		add(req.Group)
+		return page
+	}
+	page.Next = list(sc.groups.Ascend, req.Cursor, req.Count, func(stored storedGroup) { add(stored.name) })
 	return page
 }
 

@@ -44,7 +44,7 @@ func everyRequest() []semaphore.Request {
 		semaphore.Release{Key: "m", Holder: "o", Token: 3, Owner: "p1", Force: true},
 		semaphore.Acquire{Key: "m", Holder: "g", Permits: 1, Wait: time.Hour, Group: "g", Priority: time.Minute, MaxWaiters: 3},
 		semaphore.SetGroup{Key: "m", Group: "g", Reset: true, Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
-		semaphore.Groups{Key: "m", Cursor: 1, Count: 13},
+		semaphore.Groups{Key: "m", Cursor: 1, Count: 13, Group: "g", HasGroup: true},
 		semaphore.Pause{Key: "m", Duration: time.Second},
 		firstUse("t", &semaphore.Template{Capacity: semaphore.SomeInt(0), Settings: semaphore.Settings{Rate: semaphore.NewRate(6, time.Second, 7)}}),
 		Resume{acquire("h", 1, 0, time.Minute), semaphore.Ticket{Process: 1, Number: 2}},

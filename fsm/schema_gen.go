@@ -1444,6 +1444,12 @@ func packSemaphoreGroups(b []byte, v *semaphore.Groups) []byte {
 	if v.Count != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa5Count"), int64(v.Count))
 	}
+	if v.Group != "" {
+		b = msgp.AppendString(m.key(b, "\xa5Group"), v.Group)
+	}
+	if v.HasGroup {
+		b = msgp.AppendBool(m.key(b, "\xa8HasGroup"), v.HasGroup)
+	}
 	return m.end(b)
 }
 
@@ -1456,6 +1462,10 @@ func unpackSemaphoreGroups(u *unpacker) (v semaphore.Groups) {
 			v.Cursor = u.uint64()
 		case "Count":
 			v.Count = int(u.int64())
+		case "Group":
+			v.Group = u.string()
+		case "HasGroup":
+			v.HasGroup = u.bool()
 		default:
 			u.unknown(key)
 		}

@@ -221,6 +221,9 @@ type Groups struct {
 	Key    string
 	Cursor uint64 // 0 for the first page
 	Count  int    // 1 … MaxCount
+
+	Group    string
+	HasGroup bool // list only Group, which may be ""; Cursor is then 0, and Count is 1
 }
 
 // Scan lists the keys of all semaphores. A semaphore that exists from the first page to the last is listed exactly

@@ -97,7 +97,7 @@ func rejectGroupPattern(ctx context.Context, c *client.Client, name, group, advi
 	if !strings.Contains(group, "*") {
 		return nil
 	}
-	_, found, err := findGroup(ctx, c, name, group)
+	_, found, err := c.FindGroup(ctx, name, group)
 	if found || err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func rejectGroupPattern(ctx context.Context, c *client.Client, name, group, advi
 
 // readGroup returns the state of a group, even if the server does not list it because it is unused and has no override.
 func readGroup(ctx context.Context, c *client.Client, name, group string) (client.GroupInfo, error) {
-	g, found, err := findGroup(ctx, c, name, group)
+	g, found, err := c.FindGroup(ctx, name, group)
 	if found || err != nil {
 		return g, err
 	}
@@ -125,16 +125,4 @@ func readGroup(ctx context.Context, c *client.Client, name, group string) (clien
 		g.BudgetAvailable = g.Budget.Burst // the server would list it if its bucket were not full
 	}
 	return g, nil
-}
-
-func findGroup(ctx context.Context, c *client.Client, name, group string) (g client.GroupInfo, found bool, err error) {
-	for g, err := range c.Groups(ctx, name) {
-		if err != nil {
-			return client.GroupInfo{}, false, err
-		}
-		if g.Group == group {
-			return g, true, nil
-		}
-	}
-	return client.GroupInfo{}, false, nil
 }

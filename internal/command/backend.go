@@ -86,8 +86,8 @@ func groupCommands() []*Spec {
 		{Name: "sem.group", Usage: "key group [LIMIT n] [WEIGHT n]" + bucketUsage + " [RESET]" + revisionUsage, Flags: Write | Admin, parse: parseGroup,
 			Summary: "Sets the limit, weight, rate or budget of a group. LIMIT 0 stops its grants. RESET removes the previous override.",
 			Reply:   "`OK`"},
-		{Name: "sem.groups", Usage: "key [CURSOR cursor] [COUNT n]", Flags: Readonly, parse: parseGroups,
-			Summary: "Lists the groups that hold permits, wait, are paused, have an override or have a bucket that is not full.",
+		{Name: "sem.groups", Usage: "key [CURSOR cursor] [COUNT n] [GROUP group]", Flags: Readonly, parse: parseGroups,
+			Summary: "Lists the groups that hold permits, wait, are paused, have an override or have a bucket that is not full. GROUP looks up one of them.",
 			Reply:   "`[cursor, [row, ...]]`; see [SEM.GROUPS columns](#semgroups-columns)."},
 	}
 }

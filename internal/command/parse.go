@@ -310,8 +310,28 @@ func parseWaiters(p *Parser) semaphore.Request {
 }
 
 func parseGroups(p *Parser) semaphore.Request {
-	r := semaphore.Groups{Key: p.key()}
-	r.Cursor, r.Count = parsePage(p)
+	r := semaphore.Groups{Key: p.key(), Count: semaphore.DefaultCount}
+	for p.nextOption() {
+		switch p.option {
+		case "CURSOR":
+			r.Cursor = p.cursor("CURSOR")
+		case "COUNT":
+			r.Count = parseCount(p)
+		case "GROUP":
+			r.Group = p.text("GROUP")
+			r.HasGroup = true
+		}
+	}
+	if !r.HasGroup {
+		p.call.Rows = r.Count
+		return r
+	}
+
+	// One row does not count as a listing, so a pipeline of lookups is one batch.
+	if r.Cursor != 0 {
+		p.failf("GROUP has only one page; leave out CURSOR")
+	}
+	r.Count = 1
 	return r
 }
 
@@ -329,9 +349,7 @@ func parsePage(p *Parser) (cursor uint64, count int) {
 		case "CURSOR":
 			cursor = p.cursor("CURSOR")
 		case "COUNT":
-			// As in Redis's SCAN, COUNT is a hint, so a large one is lowered rather than rejected.
-			requested := p.integer("COUNT", 1, 1<<62)
-			count = int(min(requested, semaphore.MaxCount))
+			count = parseCount(p)
 		case "MATCH":
 			p.call.Match = glob.Compile(p.text("MATCH"))
 		case "DETAILS":
@@ -341,3 +359,6 @@ func parsePage(p *Parser) (cursor uint64, count int) {
 	p.call.Rows = count
 	return cursor, count
 }
+
+// parseCount reads the value of COUNT. As in Redis's SCAN, it is a hint, so a large one is lowered rather than rejected.
+func parseCount(p *Parser) int { return int(min(p.integer("COUNT", 1, 1<<62), semaphore.MaxCount)) }

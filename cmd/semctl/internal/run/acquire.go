@@ -17,8 +17,6 @@ import (
 const (
 	// shownHolders is how many holders a progress report names.
 	shownHolders = 2
-	// maxSearchedGroups is how many groups a progress report reads to find its own. They fit into one reply.
-	maxSearchedGroups = 500
 	// Without a terminal, the time between progress reports grows from the first of these intervals to the
 	// second. Each report costs up to four requests, and thousands of processes may be waiting.
 	minProgressInterval = 5 * time.Second
@@ -255,27 +253,15 @@ func (p *progress) inspect(ctx context.Context, holder string) (queueState, erro
 }
 
 // findGroup looks for the request's group, which can wait for another reason than the other groups. The report can
-// do without it, so findGroup gives up if there are very many groups, or if the user may not list them.
+// do without it, so findGroup gives up if the user may not list groups.
 func (p *progress) findGroup(ctx context.Context, info client.Info) (group client.GroupInfo, found bool) {
 	usesGroups := p.cfg.Group != "" || info.Groups > 1
 	if !usesGroups {
 		return client.GroupInfo{}, false
 	}
 
-	searched := 0
-	for g, err := range p.client.Groups(ctx, p.claim.Name) {
-		if err != nil {
-			break
-		}
-		if g.Group == p.cfg.Group {
-			return g, true
-		}
-		searched++
-		if searched == maxSearchedGroups {
-			break
-		}
-	}
-	return client.GroupInfo{}, false
+	group, found, _ = p.client.FindGroup(ctx, p.claim.Name, p.cfg.Group)
+	return group, found
 }
 
 // waiters returns the length of the queue. It is at least the position, so that a report never says "position 5
