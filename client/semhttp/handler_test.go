@@ -282,6 +282,80 @@ func TestRequestDoesNotWaitOutALongPause(t *testing.T) {
 	}
 }
 
+// daily is a budget in which a debt of 500 lasts for 12 hours.
+var daily = &client.Rate{Amount: 1000, Period: 24 * time.Hour, Burst: 1000}
+
+// spend takes a permit of "s" with an estimate, as a call through another proxy would.
+func (f *fixture) spend(group string, cost int64) *client.Permit {
+	p, err := f.client.Acquire(f.Context(), "s", client.Group(group), client.Cost(cost))
+	wantErr(f, err, nil)
+	f.Cleanup(func() { _ = p.Release() })
+	return p
+}
+
+func (f *fixture) resize(capacity int64, settings client.Settings) {
+	_, err := f.client.Resize(f.Context(), "s", capacity, settings)
+	wantErr(f, err, nil)
+}
+
+func wantWaitReason(t *testing.T, resp *http.Response, reason string) {
+	t.Helper()
+	wantEqual(t, "status", resp.StatusCode, http.StatusTooManyRequests)
+	if body := readAll(t, resp.Body); !strings.Contains(body, `"wait_reason":"`+reason+`"`) {
+		t.Errorf("body = %s, want the reason %s", body, reason)
+	}
+}
+
+func TestRequestWaitsForALongDebtOnlyWhileARefundIsPossible(t *testing.T) {
+	for reason, settings := range map[string]client.Settings{"budget": {Budget: daily}, "group_budget": {GroupBudget: daily}} {
+		// respond sends a request while a running call has caused a debt, and later settles that call.
+		respond := func(t *testing.T, realCost int64) *http.Response {
+			f := setup(t, client.Group("acme"))
+			f.limiter.Wait = time.Hour
+			f.resize(2, settings)
+			wantErr(t, f.spend("acme", 500).Release(), nil)
+			running := f.spend("acme", 1000)
+			conn := send(t, f.serveLimited(ok), plainGet)
+			testutil.Until(t, "the request has waited for a second", func() bool { return f.info("s").OldestWait > time.Second })
+
+			running.Settle(realCost)
+			wantErr(t, running.Release(), nil)
+			return conn.response()
+		}
+
+		t.Run(reason+" is refunded", func(t *testing.T) { wantEqual(t, "body", readAll(t, respond(t, 10).Body), "ok") })
+		t.Run(reason+" stays in debt", func(t *testing.T) { wantWaitReason(t, respond(t, 1000), reason) })
+	}
+}
+
+func TestCustomerInDebtIsRejectedAmongManyThatAreRunning(t *testing.T) {
+	f := setup(t, client.Group("acme"))
+	f.limiter.Wait = time.Hour
+	f.resize(2000, client.Settings{GroupBudget: daily})
+	for i := range 1100 { // more than a page of SEM.GROUPS
+		f.spend(strconv.Itoa(i), 1)
+	}
+	for range 2 {
+		wantErr(t, f.spend("acme", 750).Release(), nil)
+	}
+
+	wantWaitReason(t, send(t, f.serveLimited(ok), plainGet).response(), "group_budget")
+}
+
+func TestRequestDoesNotWaitForASlowRateEvenWhileACallRuns(t *testing.T) {
+	once := &client.Rate{Amount: 1, Period: 24 * time.Hour}
+	for reason, settings := range map[string]client.Settings{"rate": {Rate: once}, "group_rate": {GroupRate: once, GroupBudget: daily}} {
+		t.Run(reason, func(t *testing.T) {
+			f := setup(t, client.Group("acme"))
+			f.limiter.Wait = time.Hour
+			f.resize(2, settings)
+			f.spend("acme", 1)
+
+			wantWaitReason(t, send(t, f.serveLimited(ok), plainGet).response(), reason)
+		})
+	}
+}
+
 func TestRequestWaitsOutAShortPauseAndIgnoresThatOfAnotherGroup(t *testing.T) {
 	f := setup(t, client.Group("acme"))
 	f.limiter.Wait = time.Hour

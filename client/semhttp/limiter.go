@@ -46,8 +46,8 @@ type Limiter struct {
 	// Wait limits the time for which a request waits, in all its queues together. If it is zero, a request waits until
 	// its context ends. If it is negative, a request does not wait.
 	//
-	// A request fails early if a pause would outlast this time. That needs permission for SEM.INFO and SEM.GROUPS, and
-	// a [client.OnWait] in the options turns it off.
+	// A request fails early if a pause, a rate or a budget allows no grant within this time, unless running calls could
+	// refund that budget. That needs permission for SEM.INFO and SEM.GROUPS, and a [client.OnWait] in the options turns it off.
 	Wait time.Duration
 
 	// MaxBufferBytes limits the bytes that have arrived for all requests without a permit. A request whose body does not
@@ -64,8 +64,8 @@ type Limiter struct {
 	// buffers counts the bytes under MaxBufferBytes.
 	buffers bufferAccount
 
-	// pauses maps the name of a semaphore to its *pauses, while they are fresh.
-	pauses sync.Map
+	// readings maps a scope to its *pendingReading, for readingLifetime.
+	readings sync.Map
 }
 
 // permitsKey is the context key of a request's permits.
@@ -148,9 +148,9 @@ func (l *Limiter) await(ctx context.Context, limit Limit, wait time.Duration) (*
 	waiting, endWait := context.WithCancelCause(ctx)
 	defer endWait(nil)
 
-	options := slices.Concat([]client.Option{l.watchPauses(limit, wait, endWait)}, limit.Options)
+	options := slices.Concat([]client.Option{l.watchEarliestGrant(limit, wait, endWait)}, limit.Options)
 	p, err := l.Client.Acquire(waiting, limit.Name, append(options, client.Wait(wait))...)
-	if errors.Is(err, client.ErrQueueFull) || errors.Is(err, errLongPause) {
+	if errors.Is(err, client.ErrQueueFull) || errors.Is(err, errTooLate) {
 		return l.try(ctx, limit, err) // only its refusal says which limit is in the way, and for how long
 	}
 	return p, err

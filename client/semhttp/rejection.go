@@ -30,7 +30,7 @@ type Rejection struct {
 
 // RejectionFor returns the response for an error of a Limiter:
 //
-//	429 NOPERMIT     the request has waited for Limiter.Wait, a pause outlasts that, or an operator has canceled it
+//	429 NOPERMIT     the request cannot be served within Limiter.Wait, or an operator has canceled it
 //	429 QUEUEFULL    the queue is full, or Limiter.MaxBufferBytes is used up
 //	400 ERR          Limiter.Limits has failed or has returned an invalid option, or the body cannot be read
 //	400 TOOMANY      the request can never be granted, because it exceeds a capacity, group limit or budget

@@ -41,7 +41,7 @@ If the caller hangs up, a waiting request leaves the queue. A forwarded one
 keeps its permit until the response begins, because most servers finish their
 work anyway. Model servers stop it, so give them --on-hangup cancel.
 
-A request that gets no permit within --wait is answered with 429 and
+A request that cannot get a permit within --wait is answered with 429 and
 Retry-After. If no server is available, the answer is 503.
 
 A request takes its cost from the semaphore's budget. It costs nothing if it

@@ -275,6 +275,18 @@ func TestProxyReportsGroupsInRedisMode(t *testing.T) {
 	testutil.Until(t, "the proxy reports the groups", func() bool { return groups.MatchString(proxy.Log()) })
 }
 
+func TestProxyDoesNotWaitOutADebtInRedisMode(t *testing.T) {
+	t.Parallel()
+	node := testserver.StartRedisMode(t, redisd.Run(t).URL())
+	c := node.Dial()
+	c.Want("OK", "SEM.CREATE", "llm", 2, "BUDGET", 1000, (24 * time.Hour).Milliseconds())
+	c.MustDo("SEM.ACQUIRE", "llm", "HOLDER", "earlier", "COST", 1000)
+	c.MustDo("SEM.RELEASE", "llm", "earlier")
+	proxy := startReplica(t, node.Addr, "http://127.0.0.1:1", "--sem", "llm", "--wait", "1h")
+
+	wantResponse(t, callAs(t, proxy, "acme"), http.StatusTooManyRequests, `"wait_reason":"budget"`)
+}
+
 func TestProxyWarnsOfABudgetWithoutACost(t *testing.T) {
 	t.Parallel()
 	node := testserver.Start(t)
