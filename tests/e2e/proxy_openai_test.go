@@ -1,12 +1,13 @@
 //go:build openai
 
-// These tests need Python and the official OpenAI client, and one needs llama.cpp. openai/run installs those, and runs a test.
+// These tests need Python and the official OpenAI client, and two need llama.cpp. openai/run installs those, and runs them.
 
 package e2e
 
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"net/http"
@@ -264,4 +265,52 @@ func TestProxyBudgetInFrontOfLlama(t *testing.T) {
 
 	// The budget was charged exactly what the server has reported.
 	node.Dial().AwaitInfo("llm", "cost_total", int64(reported))
+}
+
+func TestProxyAllowanceInFrontOfLlama(t *testing.T) {
+	const (
+		allowance = 300
+		period    = time.Minute
+		prompt    = `{"messages":[{"role":"user","content":"A semaphore limits the work."}],"max_tokens":30,"ignore_eos":true}`
+	)
+	upstream := startLlama(t, 1)
+	node := testserver.Start(t)
+	semctlOutput(t, node.Addr, "create llm 1")
+	semctlOutput(t, node.Addr, fmt.Sprintf("group llm trial --budget %d/%v", allowance, period))
+	proxy := startReplica(t, node.Addr, upstream,
+		"--sem", "llm", "--group", "trial", "--cost", "150", "--cost-from-usage", "--wait", "0")
+
+	// spend calls the model until the proxy refuses, and returns the tokens. No call waits for the budget to refill.
+	observer := node.Dial()
+	spend := func() (tokens int) {
+		for {
+			response := must(http.Post(proxy.url()+"/v1/chat/completions", "application/json", strings.NewReader(prompt)))
+			defer response.Body.Close()
+			if response.StatusCode != http.StatusOK {
+				wantResponse(t, response, http.StatusTooManyRequests, `"wait_reason":"group_budget"`)
+				return tokens
+			}
+
+			var reply struct {
+				Usage struct {
+					Tokens int `json:"total_tokens"`
+				}
+			}
+			noError(t, json.Unmarshal(must(io.ReadAll(response.Body)), &reply))
+			tokens += reply.Usage.Tokens
+			observer.AwaitInfo("llm", "in_use", 0)
+		}
+	}
+
+	wantResponse(t, must(http.Get(proxy.url()+"/v1/models")), http.StatusOK, "distilgpt2")
+	observer.AwaitInfo("llm", "in_use", 0)
+	first := spend()
+	time.Sleep(period + period/3) // the quiet period also pays the debt of the last call
+	second := spend()
+
+	t.Logf("%d tokens in one go, and %d after a quiet period", first, second)
+	if min(first, second) < allowance {
+		t.Errorf("want at least %d each time", allowance)
+	}
+	observer.AwaitInfo("llm", "cost_total", int64(first+second))
 }
