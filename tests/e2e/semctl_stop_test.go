@@ -123,6 +123,17 @@ func TestSemctlStoppedJobGetsGracePeriodOutsideItsGroup(t *testing.T) {
 	p.wantExit(0).awaitOutput("cleaned up")
 }
 
+func TestSemctlSignalsOnceWhenPermitEnds(t *testing.T) {
+	t.Parallel()
+	s := startJobServer(t)
+	s.do("SEM.RESIZE", "jobs", 1, "MAXHOLD", 15_000)
+
+	// The command exits while its child cleans up. A second signal would end that child.
+	p := job(t, s.Addr, "--lease 15s --grace 5s", "trap 'sleep 0.3; exit' TERM; sh tidy & wait")
+	p.withFile("tidy", "trap 'trap - TERM; sleep 1; echo cleaned up; exit' TERM; "+untilDone).start()
+	p.wantExit(76).awaitOutput("cleaned up")
+}
+
 func TestSemctlJobThatEndsByItselfKeepsItsDaemon(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)

@@ -271,8 +271,14 @@ func (s *supervisor) askToStop() {
 
 // shutDown asks the job to stop, and starts the grace period, after which loop kills it. It is idempotent.
 func (s *supervisor) shutDown() {
-	if s.shutdownAt.IsZero() {
-		s.shutdownAt = time.Now()
+	if !s.shutdownAt.IsZero() {
+		return
+	}
+	s.shutdownAt = time.Now()
+
+	// If enforce has just sent the signal, a second one would abort the cleanup that the first has started.
+	justAsked := s.cfg.OnLost != Keep && s.shutdownAt.Before(s.graceEnd)
+	if !justAsked {
 		s.askToStop()
 	}
 }
