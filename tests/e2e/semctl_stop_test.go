@@ -138,9 +138,10 @@ func TestSemctlJobThatEndsByItselfKeepsItsDaemon(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
 	const script = findSibling + `
-		setsid sh -c 'echo $$ >daemon; exec sleep 300' >/dev/null 2>&1 &
 		sh worker leftover &
-		until [ -s daemon ] && [ -s leftover ]; do sleep 0.05; done; exit 5`
+		until [ -s leftover ]; do sleep 0.05; done
+		(sleep 0.05; exec setsid sleep 300) >/dev/null 2>&1 &
+		echo $! >daemon; exit 5`
 	p := job(t, s.Addr, "--grace 200ms", script).withFile("worker", worker).start().wantExit(5)
 
 	awaitDeath(t, p.readPID("watchdog"))

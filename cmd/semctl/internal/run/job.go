@@ -79,6 +79,12 @@ func (j *job) forward(sig syscall.Signal) error {
 // exited reports whether the command itself has exited.
 func (j *job) exited() bool { return !j.exitedAt.IsZero() }
 
+// endedByItself reports whether the command has exited without being asked to.
+func (j *job) endedByItself() bool {
+	// Ctrl-C goes from the terminal straight to the job. If the command handles it, only the status tells.
+	return j.exited() && !j.interrupted && j.status != signalStatus(syscall.SIGINT)
+}
+
 // suspended reports whether semctl has suspended itself along with the command.
 func (j *job) suspended() bool { return !j.suspendedAt.IsZero() }
 
@@ -117,9 +123,7 @@ func (j *job) reap() {
 		return
 	}
 
-	// Ctrl-C goes from the terminal straight to the job. If the command handles it, only the status tells.
-	endedByItself := !j.interrupted && j.status != signalStatus(syscall.SIGINT)
-	if endedByItself {
+	if j.endedByItself() {
 		j.scope = scope{Group: j.Group} // whatever has left the group is a daemon, and may stay
 	}
 	if syscall.Kill(-j.pid, 0) != nil {

@@ -21,6 +21,9 @@ const (
 	// zombieTimeout is how long to wait after SIGKILL for the job's remaining processes to disappear. A killed
 	// process stays until its parent reaps it, which may never happen.
 	zombieTimeout = 2 * time.Second
+	// detachTimeout is how long a daemon has to leave the process group of a command that has ended by itself. A script
+	// that ends in "setsid service &" usually exits before setsid has run.
+	detachTimeout = time.Second
 	// warnAfter is how long renewals or a release must fail before semctl reports it. A leader
 	// election takes less.
 	warnAfter = 2 * time.Second
@@ -120,7 +123,8 @@ func (s *supervisor) loop(losses <-chan struct{}) {
 			s.armWatchdog() // reap has narrowed the scope
 		}
 
-		if s.job.exited() {
+		mayDetach := s.job.endedByItself() && time.Since(s.job.exitedAt) < detachTimeout
+		if s.job.exited() && !mayDetach {
 			s.shutDown() // the processes that remain would work without a permit
 		}
 		if s.killed || s.graceOverFor(0) {
