@@ -28,6 +28,11 @@ type callerBody struct {
 	controller *http.ResponseController // its methods fail only on a closed connection, and then the reads fail too
 	timeout    time.Duration
 
+	// Until beginForwarding, all reads share one timeout. No lease or wait limits a caller then, so one that sends a byte
+	// now and then could keep its part of the buffer forever.
+	forwarding bool
+	timeUsed   time.Duration // by the reads so far; 0 while forwarding
+
 	// requestDone is closed when the request ends. It is nil before beginForwarding, and if the upstream expects a body.
 	requestDone <-chan struct{}
 
@@ -48,6 +53,8 @@ func newCallerBody(w http.ResponseWriter, r *http.Request, timeout time.Duration
 
 // beginForwarding prepares the body of r for the transport.
 func (b *callerBody) beginForwarding(r *http.Request) {
+	b.forwarding = true
+	b.timeUsed = 0
 	if !expectsBody(r) {
 		b.requestDone = r.Context().Done()
 	}
@@ -81,10 +88,14 @@ func (b *callerBody) read(p []byte) (int, error) {
 		return 0, errBodyAbandoned
 	}
 
-	_ = b.controller.SetReadDeadline(time.Now().Add(b.timeout))
+	began := time.Now()
+	_ = b.controller.SetReadDeadline(began.Add(b.timeout - b.timeUsed))
 	b.mu.Unlock()
 	n, err := b.source.Read(p)
 	b.mu.Lock()
+	if !b.forwarding {
+		b.timeUsed += time.Since(began)
+	}
 
 	switch {
 	case b.state == bodyAbandoned:

@@ -640,6 +640,19 @@ func TestCallerThatSendsNoBodyGetsNoPermit(t *testing.T) {
 	f.await("grants_immediate", 0)
 }
 
+func TestCallerThatTricklesItsBodyIsDisconnected(t *testing.T) {
+	f := start(t, describe, func(c *Config) { c.CallerTimeout = time.Second })
+
+	c := f.send("POST /", "Content-Length: 1000")
+	for range 300 {
+		if _, err := c.Write([]byte("x")); err != nil {
+			return
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	t.Error("the proxy still reads the body")
+}
+
 func TestCallerThatStallsLosesItsPermit(t *testing.T) {
 	impatient := func(c *Config) { c.CallerTimeout = time.Second }
 
