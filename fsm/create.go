@@ -146,7 +146,8 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	if rec.implicit {
 		s.confirm(sem, req.Settings.Idle)
 	}
-	if req.Settings.Idle.Set || req.Settings.Rate.Set || req.Settings.Budget.Set {
+	setsBucket := req.Settings.Rate.Set || req.Settings.Budget.Set || req.Settings.GroupRate.Set || req.Settings.GroupBudget.Set
+	if req.Settings.Idle.Set || setsBucket {
 		// Restart the idle time. Otherwise the semaphore could be removed immediately: by a new IDLE that has already
 		// passed, or because a faster bucket no longer delays the removal (see nextDeadline).
 		rec.unusedSince = s.now

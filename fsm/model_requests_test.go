@@ -488,7 +488,7 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 	if s.implicit {
 		s.implicit, s.set.Idle = false, q.Settings.Idle
 	}
-	if q.Settings.Idle.Set || q.Settings.Rate.Set || q.Settings.Budget.Set {
+	if q.Settings.Idle.Set || q.Settings.Rate.Set || q.Settings.Budget.Set || q.Settings.GroupRate.Set || q.Settings.GroupBudget.Set {
 		s.unusedSince = m.now
 	}
 	m.configureThrottle(s)
