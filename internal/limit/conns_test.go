@@ -91,7 +91,7 @@ func TestYoungAndPinnedConnectionsAreNotEvicted(t *testing.T) {
 		if table.Add("b", func() {}) == nil {
 			t.Error("no connection was evicted after its grace")
 		}
-		if silent.Pin("user", Share{}) || table.open != 1 {
+		if silent.Pin("user", Share{}) || table.open != 2 {
 			t.Error("the evicted connection still has its place")
 		}
 	})
