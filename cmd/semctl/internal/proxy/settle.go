@@ -3,6 +3,7 @@ package proxy
 import (
 	"net/http"
 	"net/http/httptrace"
+	"strings"
 	"sync/atomic"
 
 	"github.com/semserver/semserver/client"
@@ -80,7 +81,10 @@ func settleAll(r *http.Request, cost int64) {
 
 // mayUseTokens reports whether a request can make a model work. Other requests only look things up, and a usage in their
 // response is that of an earlier call.
-func mayUseTokens(r *http.Request) bool { return r.Method == http.MethodPost || offersWebSocket(r) }
+func mayUseTokens(r *http.Request) bool { return isPost(r) || offersWebSocket(r) }
+
+// isPost ignores the case, as some upstreams do. A caller could otherwise use them for free.
+func isPost(r *http.Request) bool { return strings.EqualFold(r.Method, http.MethodPost) }
 
 // costsNothing reports whether a request that has ended gets its whole estimate back.
 func (p *Proxy) costsNothing(r *http.Request) bool {
@@ -89,7 +93,7 @@ func (p *Proxy) costsNothing(r *http.Request) bool {
 
 	if p.config.CostFromUsage {
 		// An offer of a WebSocket that the upstream has ignored is an ordinary request.
-		isCall := r.Method == http.MethodPost || status == http.StatusSwitchingProtocols
+		isCall := isPost(r) || status == http.StatusSwitchingProtocols
 		if !isCall || status >= http.StatusBadRequest {
 			return true
 		}

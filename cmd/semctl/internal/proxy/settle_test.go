@@ -122,6 +122,14 @@ func TestOnlyAPostOrAWebSocketUsesTokens(t *testing.T) {
 
 		f.wantCost(22, estimate)
 	})
+	t.Run("method in lower case", func(t *testing.T) {
+		f := start(t, answer(200, "application/json", usageOf42), withEstimate, withUsage)
+		f.setBudget(50_000)
+
+		f.send("post /").want(http.StatusOK, "42")
+
+		f.wantCost(1, 42)
+	})
 	t.Run("WebSocket", func(t *testing.T) {
 		f := start(t, upgraded(echo), withEstimate, withUsage)
 		f.setBudget(50_000)
