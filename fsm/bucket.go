@@ -110,7 +110,7 @@ func (b *bucket) configure(now Time, limit semaphore.OptionalRate) {
 	missing := new(big.Rat).Quo(big.NewRat(b.untilFull(now), 1), b.exactTokenTime())
 	oldBurst := b.burst()
 
-	// What was spent of an allowance stays spent. Otherwise a change and its rollback would refill it.
+	// What was spent of an allowance stays spent. Otherwise an increase and its rollback would refill it.
 	isAllowance := b.limit.Burst == b.limit.Amount && limit.Burst == limit.Amount
 
 	b.limit = limit

@@ -192,7 +192,8 @@ func (r *ranking) charge(g *group, price int64, last bool) {
 	// If every group leaves after one grant, no group that is served is ever ahead of r.now. So r.now must also move
 	// by itself, or a stream of new groups would starve a group that has been served before. But it must not do so at
 	// every grant: refunds do not take it back, so it would run away from the groups that keep waiting. For the
-	// same reason, only a part of an estimate counts. A third gives such groups about half of an equal share or more.
+	// same reason, only a part of an estimate counts. With a damping of 3, a group that keeps waiting gets at least
+	// about half of its fair share.
 	if last {
 		const damping = 3
 		r.now = r.now.advance(price, damping*(r.weight+g.effectiveWeight()))

@@ -117,7 +117,8 @@ func (s *State) settle(sem *semState, granted *grant, cost int64) {
 		shared := g.sharedCost(s.now, estimate, cost)
 		sc.throttle.settle(s.now, estimate, shared)
 
-		// An estimate that the virtual time lacks is not refunded, or a huge one would put the group first for long.
+		// A grant from before the budget became scarce never added its estimate to the virtual time, so do not subtract
+		// its refund. A huge one would put the group first for a long time.
 		difference := sc.ranking.price(&sc.throttle, shared) - sc.ranking.price(&sc.throttle, estimate)
 		if difference > 0 || granted.granted > sc.ranking.budgetScarceSince {
 			sc.ranking.settle(g, difference)

@@ -313,16 +313,16 @@ paths:
                 max_waiters: {type: integer, format: int64}
                 group_rate: {type: integer, format: int64, description: "This and the next five are like rate and budget, but for each group."}
                 group_rate_period_ms: {type: integer, format: int64}
-                group_rate_burst: {type: integer, format: int64, description: "Requires group_rate. Default: 1, unless another burst is set."}
+                group_rate_burst: {type: integer, format: int64, description: "Requires group_rate. Default: the burst that was chosen earlier, or else 1."}
                 group_budget: {type: integer, format: int64}
                 group_budget_period_ms: {type: integer, format: int64}
-                group_budget_burst: {type: integer, format: int64, description: "Requires group_budget. Default: all of it, unless another burst is set."}
+                group_budget_burst: {type: integer, format: int64, description: "Requires group_budget. Default: the burst that was chosen earlier, or else all of it."}
                 rate: {type: integer, format: int64, description: "Grants per period. Requires rate_period_ms. If both are 0, the rate is off."}
                 rate_period_ms: {type: integer, format: int64}
-                rate_burst: {type: integer, format: int64, description: "Requires rate. Default: 1, unless another burst is set."}
+                rate_burst: {type: integer, format: int64, description: "Requires rate. Default: the burst that was chosen earlier, or else 1."}
                 budget: {type: integer, format: int64, description: "Cost per period. Requires budget_period_ms. If both are 0, the budget is off."}
                 budget_period_ms: {type: integer, format: int64}
-                budget_burst: {type: integer, format: int64, description: "Requires budget. Default: a twentieth of it, unless another burst is set."}
+                budget_burst: {type: integer, format: int64, description: "Requires budget. Default: the burst that was chosen earlier, or else a twentieth of it."}
                 if_revision: {$ref: "#/components/schemas/IfRevision"}
       responses:
         "200":
@@ -450,10 +450,10 @@ paths:
                 weight: {type: integer, format: int64}
                 rate: {type: integer, format: int64, description: "Grants per period. Requires rate_period_ms. If both are 0, the semaphore's group_rate applies."}
                 rate_period_ms: {type: integer, format: int64}
-                rate_burst: {type: integer, format: int64, description: "Requires rate. Default: 1, unless another burst is set."}
+                rate_burst: {type: integer, format: int64, description: "Requires rate. Default: the burst that was chosen earlier, or else 1."}
                 budget: {type: integer, format: int64, description: "Cost per period. Requires budget_period_ms. If both are 0, the semaphore's group_budget applies."}
                 budget_period_ms: {type: integer, format: int64}
-                budget_burst: {type: integer, format: int64, description: "Requires budget. Default: all of it, unless another burst is set."}
+                budget_burst: {type: integer, format: int64, description: "Requires budget. Default: the burst that was chosen earlier, or else all of it."}
                 reset: {type: boolean, description: "Removes the override."}
                 if_revision: {$ref: "#/components/schemas/IfRevision"}
       responses:

@@ -17,7 +17,7 @@ const (
 
 // Conn is a client's connection. It is a [net.Conn] that carries plain text, also if the client uses TLS.
 //
-// Any goroutine may call Abort, IsLocal, and the methods for deadlines and addresses. The others belong to the
+// Any goroutine may call Abort and the methods for deadlines and addresses. The others belong to the
 // goroutine that serves the connection. Without a write timeout, one Read may also run beside them, as net/http needs.
 type Conn struct {
 	// These fields never change.

@@ -55,7 +55,7 @@ function Bucket.change(old, amount, period_ms, burst)
     return old
   end
 
-  -- What was spent of an allowance stays spent. Otherwise a change and its rollback would refill it.
+  -- What was spent of an allowance stays spent. Otherwise an increase and its rollback would refill it.
   local is_allowance = old.burst == old.amount and bucket.burst == amount
   local level = old.level
   if is_allowance or bucket.burst > old.burst then
