@@ -94,7 +94,8 @@ func (p *Proxy) costsNothing(r *http.Request) bool {
 	if p.config.CostFromUsage {
 		// An offer of a WebSocket that the upstream has ignored is an ordinary request.
 		isCall := isPost(r) || status == http.StatusSwitchingProtocols
-		if !isCall || status >= http.StatusBadRequest {
+		isRedirected := status == http.StatusTemporaryRedirect || status == http.StatusPermanentRedirect // the caller repeats it
+		if !isCall || isRedirected || status >= http.StatusBadRequest {
 			return true
 		}
 	}

@@ -67,6 +67,7 @@ func TestResponseDecidesTheCost(t *testing.T) {
 		{"no usage", true, answer(200, "text/event-stream", "data: "+noUsage+"\n\n"), estimate, 1, true},
 		{"not JSON", true, answer(200, "text/plain", usageOf42), estimate, 1, true},
 		{"401", true, answer(401, "application/json", usageOf42), 0, 0, false},
+		{"307", true, answer(307, "application/json", noUsage), 0, 0, false},
 		{"529", true, answer(529, "application/json", noUsage), 0, 0, false},
 		{"no response", true, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, estimate, 1, false},
 
