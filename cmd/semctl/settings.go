@@ -92,7 +92,7 @@ func withBurst(flag string, rate *client.Rate, burst int64) (*client.Rate, error
 		return rate, nil
 	}
 	if rate == nil || rate.Amount == 0 {
-		return nil, fmt.Errorf("--%[1]s-burst requires a --%[1]s above 0", flag)
+		return nil, fmt.Errorf("--%[1]s-burst requires a --%[1]s above 0 in the same command", flag)
 	}
 	return &client.Rate{Amount: rate.Amount, Period: rate.Period, Burst: burst}, nil
 }
