@@ -157,7 +157,7 @@ func (o options) settings() (s semaphore.Settings) {
 		s.Budget = semaphore.NewBudget(o.number("budget"), ms(o.number("per")), o.number("burst"))
 	}
 	if o.has("groupbudget") {
-		s.GroupBudget = semaphore.NewBudget(o.number("groupbudget"), ms(o.number("per")), o.number("burst"))
+		s.GroupBudget = semaphore.NewGroupBudget(o.number("groupbudget"), ms(o.number("per")), o.number("burst"))
 	}
 	return s
 }
