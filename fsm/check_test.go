@@ -375,3 +375,11 @@ func (c *holderSet[T]) check() error {
 	}
 	return nil
 }
+
+// hasReviewed reports whether w has been compared with the current limits.
+func (r *record) hasReviewed(w *waiter) bool {
+	if !r.reviewing {
+		return true
+	}
+	return !r.reviewAgain && w.sortKey <= r.reviewed
+}

@@ -196,14 +196,6 @@ func (p *reviewProgress) advanceReview(next uint64) {
 
 func (p *reviewProgress) endReview() { *p = reviewProgress{} }
 
-// hasReviewed reports whether w has been compared with the current limits.
-func (r *record) hasReviewed(w *waiter) bool {
-	if !r.reviewing {
-		return true
-	}
-	return !r.reviewAgain && w.sortKey <= r.reviewed
-}
-
 // toReview returns the next waiter if the current limits reject it or hold back its group, and otherwise nil.
 func (sem *semState) toReview() *waiter {
 	if !sem.rec.reviewing {

@@ -121,19 +121,6 @@ func (s *Sentinels) Leader() (*Server, error) {
 	return nil, errors.New("no Sentinel reports a master")
 }
 
-// Failover forces a failover and waits for the new master. The old master keeps running.
-// For an automatic failover, kill the master and call [Sentinels.Moved].
-func (s *Sentinels) Failover() error {
-	old, err := s.Leader()
-	if err != nil {
-		return err
-	}
-	if _, err := s.Watchers[0].Do("SENTINEL", "failover", Master); err != nil {
-		return fmt.Errorf("fail over: %w", err)
-	}
-	return s.Moved(old)
-}
-
 // Moved waits until a server other than old is the master.
 func (s *Sentinels) Moved(old *Server) error {
 	return waitFor("a new master", func() bool {
