@@ -9,6 +9,7 @@ import (
 func TestClosedLoopCountsOnlyGrants(t *testing.T) {
 	const capacity = 100 // no multiple of the depth
 	load := closedLoop{clients: 3, depth: 16, keep: true}
+	t.Chdir("..") // testserver builds the server in the current module
 	s := endpoint{testserver.Start(t)}
 
 	for acquires, wantError := range map[int]bool{capacity: false, capacity + 1: true} {
