@@ -1,6 +1,6 @@
 package membership
 
-// Workarounds for hashicorp/raft. docs/concepts/design.md lists all of them, with their tests.
+// Workarounds for hashicorp/raft. cluster/WORKAROUNDS.md lists all of them, with their tests.
 
 import (
 	"context"

@@ -15,7 +15,7 @@ import (
 func TestReviewedVersions(t *testing.T) {
 	goMod := string(readFile(t, "../../../go.mod"))
 	for _, c := range []struct{ module, version, files string }{
-		{"github.com/hashicorp/raft", "v1.7.3", "parallellog.go and docs/concepts/design.md"},
+		{"github.com/hashicorp/raft", "v1.7.3", "parallellog.go and cluster/WORKAROUNDS.md"},
 		{"github.com/hashicorp/raft-wal", "v0.4.0", "integrity.go, wal.go, walfixes.go and walformat.go"},
 	} {
 		// A second mention would be a replace directive.
