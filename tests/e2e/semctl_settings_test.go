@@ -33,7 +33,7 @@ func applyFile(t *testing.T, addr, file string) *shellCommand {
 func TestSemctlMoveFromRedisModeToACluster(t *testing.T) {
 	t.Parallel()
 	page := must(os.ReadFile("../../docs/guides/redis.md"))
-	_, page, _ = bytes.Cut(page, []byte("## How do I move to cluster mode?"))
+	_, page, _ = bytes.Cut(page, []byte("## Move to cluster mode"))
 	script := regexp.MustCompile("(?s)```sh\n( *set -e.*?)```").FindSubmatch(page)[1]
 
 	old := startJobServerOnRedis(t)
