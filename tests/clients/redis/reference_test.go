@@ -55,7 +55,7 @@ func snippets() []snippet {
 		{name: "acquire", caption: "Acquire without waiting:"},
 		{name: "wait", caption: "Wait for a permit:"},
 		{name: "renew", caption: "Renew while the job runs. Stop the job if the reply is 0, or " +
-			"[if no renewal succeeds in time](#when-must-the-job-stop):"},
+			"[if no renewal succeeds in time](#when-the-job-must-stop):"},
 		{name: "release", caption: "Release:"},
 		{name: "startup", caption: "At start-up, take a permit, load the cache, and release the permit:", optional: true},
 	}
@@ -146,7 +146,7 @@ func renderSchedule() string {
 	}
 
 	const section = `
-## When is each client tested?
+## Tested clients
 
 The snippets below are taken from tests that run on one node, on three nodes and in Redis mode.
 
