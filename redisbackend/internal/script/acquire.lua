@@ -2,7 +2,7 @@
 --
 --   member, permits, lease_ms
 --   index, last_index      its own index in the batch, and the last one of its run
---   credentials            its ticket, label and owner; see unpack_requester
+--   detail                 its ticket, label and owner; see unpack_requester
 --   cost, priority_ms      optional: 1 and 0 if missing
 --   wait_ms, waited_ms     optional: the WAIT, and how much of it has passed
 --   capacity               optional: its CAPACITY, with which it creates the semaphore if that does not exist
@@ -58,7 +58,7 @@ end
 -- unpack_requester sets the fields ticket, label and owner of a request. A new holder that is granted at once does not
 -- need them.
 local function unpack_requester(request)
-  request.ticket, request.label, request.owner = Record.decode_requester(request.credentials)
+  request.ticket, request.label, request.owner = Record.decode_requester(request.detail)
 end
 
 -- reissue gives a grant a new token and a new lease. It keeps its age, or a holder could evade MAXHOLD.
@@ -221,7 +221,7 @@ local function grant_now(request, earlier, number, limit)
     lease_ms = request.lease_ms,
     origin = Record.IMMEDIATE,
   }
-  local granted = Issuer.issue(terms, Call.members, Call.credentials, request.index, count)
+  local granted = Issuer.issue(terms, Call.members, Call.details, request.index, count)
   Sem.grants_immediate = Sem.grants_immediate + count
 
   if count > 1 then

@@ -163,14 +163,14 @@ func appendColumns(b []byte, ops []*Op) []byte {
 
 	b = msgp.AppendArrayHeader(b, uint32(len(ops)))
 	for _, op := range ops {
-		b = appendCredentials(b, op)
+		b = appendDetail(b, op)
 	}
 	return b
 }
 
-// appendCredentials appends the token that an operation presents. For an Acquire, it appends the ticket, label and
+// appendDetail appends the token that an operation presents. For an Acquire, it appends the ticket, label and
 // owner, packed like REQUESTER in record.lua. The library can then copy them into the grant's record as they are.
-func appendCredentials(b []byte, op *Op) []byte {
+func appendDetail(b []byte, op *Op) []byte {
 	r, isAcquire := op.Request.(semaphore.Acquire)
 	if !isAcquire {
 		return msgp.AppendInt64(b, op.token())

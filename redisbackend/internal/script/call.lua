@@ -25,8 +25,8 @@ local Call = {
   runs = nil,
 
   -- The arguments that differ within a run, by the operation's index in the batch.
-  members = nil,     -- the holder, under its name in Keys.holders
-  credentials = nil, -- for an acquire, its requester (see record.lua); otherwise the token that it presents, or 0
+  members = nil, -- the holder, under its name in Keys.holders
+  details = nil, -- for an acquire, its requester (see record.lua); otherwise the fencing token that it presents, or 0
 
   -- now is the time of the call. It does not advance while the call runs.
   now = 0,
@@ -68,7 +68,7 @@ function Call.begin(arguments, out_of_memory)
   local token_floor
   Call.number, Call.deadline_at, token_floor, Call.acknowledged, Call.admitted,
     Call.semaphore, Call.demand, Call.only_acquires, Call.only_releases,
-    Call.runs, Call.members, Call.credentials = cmsgpack.unpack(arguments[2])
+    Call.runs, Call.members, Call.details = cmsgpack.unpack(arguments[2])
   Call.caller = Call.unpack_map(arguments[1])
   Call.out_of_memory = out_of_memory
 

@@ -1,11 +1,11 @@
 -- holding.lua has the operations on a holder's grant. They answer 0 if there is no such grant, or no semaphore.
--- The credentials of their requests are the token that the client presents, where 0 matches any.
+-- The field detail of their requests is the fencing token that the client presents, where 0 matches any.
 
 local Holding = {}
 
--- release takes member, credentials, owner, force, and optionally cost.
+-- release takes member, detail, owner, force, and optionally cost.
 function Holding.release(request)
-  local token = request.credentials
+  local token = request.detail
   local grant = Grants.find(request.member, token)
   if not grant or not Record.owner_matches(request, grant) then
     return 'number', 0
@@ -34,14 +34,14 @@ local function absence_reason(request)
   return Grants.peek(request.member) and 'replaced' or 'not_held'
 end
 
--- renew takes member, credentials and lease_ms, where 0 repeats the last lease. It answers the remaining time and
+-- renew takes member, detail and lease_ms, where 0 repeats the last lease. It answers the remaining time and
 -- a reason.
 function Holding.renew(request)
   local message = Leases.request_error(request.lease_ms)
   if message then
     return 'error', message
   end
-  local grant = Grants.find(request.member, request.credentials)
+  local grant = Grants.find(request.member, request.detail)
   if not grant then
     return 'lease', 0, absence_reason(request)
   end
@@ -72,9 +72,9 @@ function Holding.renew(request)
   return 'lease', remaining_ms, reason
 end
 
--- check takes member and credentials. It answers 1 if that grant is valid.
+-- check takes member and detail. It answers 1 if that grant is valid.
 function Holding.check(request)
-  local token = request.credentials
+  local token = request.detail
   if token ~= 0 and Grants.find(request.member, token) then
     return 'number', 1
   end

@@ -115,7 +115,7 @@ local function run_operations()
     while index <= last_index do
       request.index = index
       request.member = Call.members[index]
-      request.credentials = Call.credentials[index]
+      request.detail = Call.details[index]
 
       -- Any operation on a holder may change its grant. Operations with other large costs check those themselves.
       local may_start = Work.left > 0

@@ -32,7 +32,7 @@ Record.RAW = 5         -- added to Keys.holders by a raw client; has no record, 
 -- preceded by its length.
 local TERMS = '<ddddHBI4'    -- score, expires_at, lease_ms, granted_at, permits, origin, capacity
 local FENCE = '<di'          -- token, slot
-local REQUESTER = '<dHc0Hc0' -- ticket, label, owner; appendCredentials in call.go packs this too
+local REQUESTER = '<dHc0Hc0' -- ticket, label, owner; appendDetail in call.go packs this too
 local COST = '<d'
 
 -- HAS_COST is added to the origin in a record that has a cost.
