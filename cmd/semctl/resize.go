@@ -16,7 +16,8 @@ import (
 
 const resizeHelp = `Change the capacity, the given settings, or both. The value 0 switches a setting
 off. Once you have set a capacity, the server ignores the one that clients ask
-for.
+for. To undo that, delete the semaphore. The next client creates it again,
+without the settings that you gave it.
 
 Shrinking never revokes permits: new grants wait until enough are released.
 Capacity 0 pauses the semaphore and keeps its queue.
@@ -93,10 +94,28 @@ func (opts *resizeOptions) parse(args []string) (err error) {
 }
 
 func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	// Only the notice needs this, so a user who may not read the semaphore can still resize it.
+	before, err := c.Info(ctx, opts.name)
+	if err != nil && !errors.Is(err, &client.Error{Code: "NOPERM"}) {
+		return err
+	}
+
 	if _, err := c.Resize(ctx, opts.name, opts.capacity, opts.settings); err != nil {
 		return err
 	}
-	return printSettings(ctx, c, out, opts.name)
+	if err := printSettings(ctx, c, out, opts.name); err != nil {
+		return err
+	}
+	if settings.OverrulesClients(before, opts.capacity) {
+		logOverruled(out, termtext.Quote(opts.name))
+	}
+	return nil
+}
+
+// logOverruled says that the clients no longer set the capacity, and how to give it back to them.
+func logOverruled(out *printer, name string) {
+	out.log(object{{"event", "overruled"}},
+		fmt.Sprintf(`this overrules the capacity in your code from now on; to undo that, run "semctl delete %s" while it is unused`, name))
 }
 
 func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server, out *printer) error {
@@ -128,6 +147,9 @@ func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server,
 		return explainPartial(out, err, report.updated, unknown, "run the command again")
 	}
 	report.logSummary(plan, opts)
+	if plan.OverrulesClients() {
+		logOverruled(out, "NAME")
+	}
 	return nil
 }
 

@@ -62,6 +62,17 @@ func (s *Server) PlanResize(ctx context.Context, r Resize) (*ResizePlan, error) 
 	return plan, nil
 }
 
+// OverrulesClients reports whether a resize to capacity, which may be client.KeepCapacity, takes the choice of a semaphore's
+// capacity away from its clients.
+func OverrulesClients(info client.Info, capacity int64) bool {
+	return capacity != client.KeepCapacity && info.CapacitySource == client.CapacityFromClients
+}
+
+// OverrulesClients reports whether the plan overrules the clients of any semaphore.
+func (p *ResizePlan) OverrulesClients() bool {
+	return slices.ContainsFunc(p.targets, func(info client.Info) bool { return OverrulesClients(info, p.resize.Capacity) })
+}
+
 func (r Resize) spares(info client.Info) bool { return r.From != nil && info.Capacity != *r.From }
 
 // diff returns how r changes a semaphore, unless it spares it.
@@ -70,14 +81,13 @@ func (r Resize) diff(info client.Info) Diff {
 	after := before
 	after.Settings = before.Settings.With(settingsOf(r.Settings))
 
-	setsCapacity := r.Capacity != client.KeepCapacity
-	if setsCapacity {
+	if r.Capacity != client.KeepCapacity {
 		after.Capacity = semaphore.SomeInt(r.Capacity)
 	}
 	values := compareValues(before.Values(), after.Values())
 
 	// The same number is a change too if it came from the clients, because they can no longer change it.
-	if setsCapacity && r.Capacity == info.Capacity && info.CapacitySource == client.CapacityFromClients {
+	if r.Capacity == info.Capacity && OverrulesClients(info, r.Capacity) {
 		source := ValueDiff{Key: "capacity_source", From: string(info.CapacitySource), To: string(client.CapacityFromOperator)}
 		values = append(values, source)
 	}
