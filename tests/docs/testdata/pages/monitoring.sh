@@ -39,12 +39,3 @@ check_that_only_matching_names_have_metrics() {
 has_metrics() {
   curl localhost:7362/metrics | grep ^semserver_semaphore_capacity | cut -d'"' -f2 | sort | xargs | matches "^$1\$"
 }
-
-# record_history creates a semaphore, lets a lease expire, and resizes it.
-record_history() {
-  start_server --history-interval 1s
-  semctl create exports 1
-  semctl acquire exports --holder job-1 --label nightly --lease 2s
-  semctl acquire exports --wait 1m --lease 1h # returns when the first lease has expired
-  semctl resize exports 2
-}
