@@ -16,7 +16,7 @@ import (
 const module = "github.com/semserver/semserver"
 
 // stablePackages are the packages for which docs/operation/versions.md promises compatibility.
-var stablePackages = []string{module + "/client", module + "/client/semhttp", module + "/semservertest"}
+var stablePackages = []string{module + "/client", module + "/semservertest"}
 
 // A type from any other package would let a patch release break the programs that use this API.
 func TestAPIExposesOnlyStableTypes(t *testing.T) {
