@@ -1,5 +1,6 @@
 # 20 pods share a vendor's limit of five concurrent requests. The application only changes its base URL.
 # If the vendor answers 429, all pods pause. Sidecars need Kubernetes 1.29 or later.
+# No image is published yet, so replace the image of the sidecar by one that you have built with `make image`.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

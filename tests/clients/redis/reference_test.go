@@ -150,8 +150,8 @@ func renderSchedule() string {
 
 The snippets below are taken from tests that run on one node, on three nodes and in Redis mode.
 
-- **For every pull request:** %s.
-- **Only every night:** %s.
+- **In the regular suite:** %s.
+- **Only in the nightly suite:** %s.
 `
 	return fmt.Sprintf(section, strings.Join(always, ", "), strings.Join(nightly, ", "))
 }
