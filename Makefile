@@ -38,9 +38,9 @@ build: ## Build bin/semserver and bin/semctl
 
 ##@ Check a change
 
-# Without their build tags and programs, the two packages in tests/ only check links, flags and generated pages.
+# Without its build tag, tests/docs only checks the links, flags and directives of the pages.
 # EXCEPT is a pattern of packages to leave out.
-PACKAGES = $$($(GO) list ./... | grep -vE '/semserver/tests/$(if $(EXCEPT),|$(EXCEPT))') ./tests/docs ./tests/clients/redis
+PACKAGES = $$($(GO) list ./... | grep -vE '/semserver/tests/$(if $(EXCEPT),|$(EXCEPT))') ./tests/docs
 
 # Most tests wait for timers or for other processes. So every suite runs more of them at once than there are cores.
 # A larger heap saves a third of the processor time of the random tests.
@@ -67,7 +67,7 @@ lint: ## Lint every Go module, and check go.mod and the generated codecs
 .PHONY: generate
 generate: ## Regenerate the codecs of the state machine and the reference pages
 	$(GO) generate ./fsm
-	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients/redis -run TestReference -update
+	$(GO) test ./server ./cmd/semserver ./cmd/semctl -run TestReference -update
 
 ##@ Test with real processes
 

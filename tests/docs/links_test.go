@@ -51,9 +51,7 @@ func markdownFiles(t *testing.T) []string {
 	t.Helper()
 	var all []string
 	for _, path := range repositoryFiles(t) {
-		// The links in the fragments of docs/reference/clients.md are relative to that page.
-		fragment := strings.HasPrefix(path, "tests/clients/redis/")
-		if strings.HasSuffix(path, ".md") && !fragment {
+		if strings.HasSuffix(path, ".md") {
 			all = append(all, root+path)
 		}
 	}

@@ -16,7 +16,7 @@ const folder = "tests/clients/redis"
 type redisClient struct {
 	language string
 	name     string
-	dir      string // has its code and notes.md
+	dir      string // has its code
 
 	// Two lines for [command].
 	setup    string // installs and builds the client, and is quick if nothing has changed
@@ -24,8 +24,7 @@ type redisClient struct {
 
 	ownSteps []string // follow the steps that all clients have
 
-	nightly   bool // it runs only with -all or -only
-	noSection bool // it has no notes, and no section in docs/reference/clients.md
+	nightly bool // it runs only with -all or -only
 }
 
 // clients lists all clients, in the order of docs/reference/clients.md.
@@ -144,12 +143,11 @@ func clients() []redisClient {
 			scenario: "shell/rediscli/scenario",
 		},
 		{
-			language:  "Shell",
-			name:      "redis-benchmark",
-			dir:       "shell/redisbenchmark",
-			setup:     "$ROOT/tools/install redis-cli redis-benchmark",
-			scenario:  "shell/redisbenchmark/scenario",
-			noSection: true,
+			language: "Shell",
+			name:     "redis-benchmark",
+			dir:      "shell/redisbenchmark",
+			setup:    "$ROOT/tools/install redis-cli redis-benchmark",
+			scenario: "shell/redisbenchmark/scenario",
 		},
 	}
 }

@@ -5,13 +5,8 @@
 //	make test-redis-clients ARGS=-all                      also the nightly ones, which need Rust, PHP and a C compiler
 //	make test-redis-clients ARGS='-only jedis -modes one'  one client or language, in one mode
 //
-// The clients are grouped by language. To add one, give it an entry in clients.go and a folder with:
-//
-//   - A program that runs the steps against the servers named in its environment (see deployment.go). For
-//     each step it prints the name, "ok", "failed" or "n/a", and a note, separated by tabs. To restart
-//     the server, it prints "restart" and waits for "restarted" on standard input.
-//   - notes.md, which goes into docs/reference/clients.md along with the code between "doc: begin NAME" and
-//     "doc: end". TestReference generates that page.
-//
-// The page begins with intro.md. Its loop in Ruby is tested with the other pages: make test-docs ARGS='-run /clients'.
+// The clients are grouped by language. To add one, give it an entry in clients.go, a section in
+// docs/reference/clients.md, and a folder with a program. That program runs the steps against the servers named in its
+// environment (see deployment.go). For each step it prints the name, "ok", "failed" or "n/a", and a note, separated by
+// tabs. To restart the server, it prints "restart" and waits for "restarted" on standard input.
 package main

@@ -1,10 +1,9 @@
-/* Snippets for docs/reference/clients.md. */
+/* The example that docs/reference/clients.md links to. */
 #include "scenario.h"
 
 int acquire(redisContext *c, const char *key, const char *holder, struct grant *grant)
 {
 	long long token = 0, slot = 0, lease = 0;
-	// doc: begin acquire
 	redisReply *reply = redisCommand(c, "SEM.ACQUIRE %s HOLDER %s CAPACITY 8 LEASE 30000", key, holder);
 	if (reply == NULL) return -1; // see c->errstr; c is now unusable
 	int type = reply->type;       // REDIS_REPLY_NIL: no permit is free. REDIS_REPLY_ERROR: see reply->str.
@@ -14,7 +13,6 @@ int acquire(redisContext *c, const char *key, const char *holder, struct grant *
 		lease = reply->element[3]->integer;
 	}
 	freeReplyObject(reply);
-	// doc: end
 	*grant = (struct grant){token, slot, lease};
 	return type == REDIS_REPLY_ERROR ? -1 : 0;
 }
@@ -22,7 +20,6 @@ int acquire(redisContext *c, const char *key, const char *holder, struct grant *
 int acquire_waiting(redisContext *c, const char *key, const char *holder, int wait_ms, struct grant *grant)
 {
 	long long token = 0, slot = 0, lease = 0;
-	// doc: begin wait
 	// Use a dedicated connection, and do not call redisSetTimeout on it.
 	redisReply *reply = redisCommand(c, "SEM.ACQUIRE %s HOLDER %s CAPACITY 8 LEASE 30000 WAIT %d", key, holder, wait_ms);
 	if (reply == NULL) return -1; // see c->errstr; redisFree(c) leaves the queue
@@ -33,29 +30,24 @@ int acquire_waiting(redisContext *c, const char *key, const char *holder, int wa
 		lease = reply->element[3]->integer;
 	}
 	freeReplyObject(reply);
-	// doc: end
 	*grant = (struct grant){token, slot, lease};
 	return type == REDIS_REPLY_ERROR ? -1 : 0;
 }
 
 long long renew(redisContext *c, const char *key, const char *holder, long long token)
 {
-	// doc: begin renew
 	redisReply *reply = redisCommand(c, "SEM.RENEW %s %s LEASE 30000 TOKEN %lld", key, holder, token);
 	if (reply == NULL) return -1;
 	long long lease = reply->type == REDIS_REPLY_INTEGER ? reply->integer : -1;
 	freeReplyObject(reply);
-	// doc: end
 	return lease;
 }
 
 long long release(redisContext *c, const char *key, const char *holder)
 {
-	// doc: begin release
 	redisReply *reply = redisCommand(c, "SEM.RELEASE %s %s", key, holder);
 	if (reply == NULL) return -1;
 	long long released = reply->type == REDIS_REPLY_INTEGER ? reply->integer : -1; // 0 if it was no longer held
 	freeReplyObject(reply);
-	// doc: end
 	return released;
 }

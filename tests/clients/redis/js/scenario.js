@@ -1,7 +1,7 @@
 'use strict';
 // The scenario for Node.js clients. A library provides open(variable, {resp, username, password, ca}),
 // longWait(client, key), flattens (true if maps are decoded as lists) and notes for the report. A client
-// provides send, sendBytes, pipeline, transaction, close and the documented snippets.
+// provides send, sendBytes, pipeline, transaction, close and the functions of its example.
 
 const readline = require('node:readline');
 const { readFileSync } = require('node:fs');

@@ -1,5 +1,5 @@
 """The scenario for Python clients. A library provides error (its exception class), open(variable, **options) and
-the documented snippets. A client provides send, pipeline, transaction and close."""
+the functions of its example. A client provides send, pipeline, transaction and close."""
 
 import sys
 

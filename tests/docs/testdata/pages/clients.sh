@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Functions for the directives of docs/reference/clients.md, whose source is tests/clients/redis/intro.md.
+# Functions for the directives of docs/reference/clients.md.
 
 job=$TESTDATA/pages/clients.rb
 

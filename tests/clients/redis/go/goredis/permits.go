@@ -10,7 +10,6 @@ import (
 )
 
 func acquire(ctx context.Context, client *redis.Client, key, holder string) (*scenario.Grant, error) {
-	// doc: begin acquire
 	grant, err := client.Do(ctx, "SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8, "LEASE", 30_000).Slice()
 	if errors.Is(err, redis.Nil) {
 		return nil, nil // no permit is free
@@ -21,12 +20,10 @@ func acquire(ctx context.Context, client *redis.Client, key, holder string) (*sc
 	token := grant[1].(int64)
 	slot := grant[2].(int64)
 	lease := grant[3].(int64)
-	// doc: end
 	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
 }
 
 func acquireWaiting(ctx context.Context, addr, key, holder string, wait int64) (*scenario.Grant, error) {
-	// doc: begin wait
 	// Create this client once and use it for all waits. Only the context limits a wait.
 	blocking := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, ContextTimeoutEnabled: true})
 	defer blocking.Close()
@@ -41,20 +38,15 @@ func acquireWaiting(ctx context.Context, addr, key, holder string, wait int64) (
 	token := grant[1].(int64)
 	slot := grant[2].(int64)
 	lease := grant[3].(int64)
-	// doc: end
 	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
 }
 
 func renew(ctx context.Context, client *redis.Client, key, holder string, token int64) (int64, error) {
-	// doc: begin renew
 	lease, err := client.Do(ctx, "SEM.RENEW", key, holder, "LEASE", 30_000, "TOKEN", token).Int64()
-	// doc: end
 	return lease, err
 }
 
 func release(ctx context.Context, client *redis.Client, key, holder string) (int64, error) {
-	// doc: begin release
 	released, err := client.Do(ctx, "SEM.RELEASE", key, holder).Int64() // 0 if it was no longer held
-	// doc: end
 	return released, err
 }

@@ -9,7 +9,6 @@ import (
 )
 
 func acquire(ctx context.Context, client rueidis.Client, key, holder string) (*scenario.Grant, error) {
-	// doc: begin acquire
 	grant, err := client.Do(ctx, client.B().Arbitrary("SEM.ACQUIRE").Keys(key).
 		Args("HOLDER", holder, "CAPACITY", "8", "LEASE", "30000").Build()).ToArray()
 	if rueidis.IsRedisNil(err) {
@@ -21,12 +20,10 @@ func acquire(ctx context.Context, client rueidis.Client, key, holder string) (*s
 	token, _ := grant[1].AsInt64() // these fields are always integers
 	slot, _ := grant[2].AsInt64()
 	lease, _ := grant[3].AsInt64()
-	// doc: end
 	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
 }
 
 func acquireWaiting(ctx context.Context, client rueidis.Client, key, holder, wait string) (*scenario.Grant, error) {
-	// doc: begin wait
 	// Blocking uses a dedicated connection.
 	grant, err := client.Do(ctx, client.B().Arbitrary("SEM.ACQUIRE").Keys(key).
 		Args("HOLDER", holder, "CAPACITY", "8", "LEASE", "30000", "WAIT", wait).Blocking()).ToArray()
@@ -39,22 +36,17 @@ func acquireWaiting(ctx context.Context, client rueidis.Client, key, holder, wai
 	token, _ := grant[1].AsInt64() // these fields are always integers
 	slot, _ := grant[2].AsInt64()
 	lease, _ := grant[3].AsInt64()
-	// doc: end
 	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
 }
 
 func renew(ctx context.Context, client rueidis.Client, key, holder, token string) (int64, error) {
-	// doc: begin renew
 	lease, err := client.Do(ctx, client.B().Arbitrary("SEM.RENEW").Keys(key).
 		Args(holder, "LEASE", "30000", "TOKEN", token).Build()).AsInt64()
-	// doc: end
 	return lease, err
 }
 
 func release(ctx context.Context, client rueidis.Client, key, holder string) (int64, error) {
-	// doc: begin release
 	released, err := client.Do(ctx, client.B().Arbitrary("SEM.RELEASE").Keys(key).Args(holder).Build()).AsInt64()
 	// 0 if it was no longer held
-	// doc: end
 	return released, err
 }

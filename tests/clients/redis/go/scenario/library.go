@@ -18,7 +18,7 @@ type Options struct {
 	TLS            *tls.Config
 }
 
-// Client wraps the library's client and the documented snippets.
+// Client wraps the library's client and the functions of its example.
 type Client interface {
 	// Do returns the reply as the library decodes it, nil for null.
 	Do(ctx context.Context, words ...any) (any, error)

@@ -89,7 +89,6 @@ public final class JedisScenario implements Client {
 
     @Override
     public Grant acquire(String key, String holder) {
-      // doc: begin acquire
       ProtocolCommand acquire = () -> "SEM.ACQUIRE".getBytes();
       List<?> grant = (List<?>) jedis.sendCommand(acquire, key, "HOLDER", holder, "CAPACITY", "8", "LEASE", "30000");
       if (grant == null) {
@@ -97,7 +96,6 @@ public final class JedisScenario implements Client {
       }
       long token = (Long) grant.get(1);
       long slot = (Long) grant.get(2);
-      // doc: end
       return new Grant(Text.of(grant.get(0)), token, slot, (Long) grant.get(3));
     }
 
@@ -106,32 +104,26 @@ public final class JedisScenario implements Client {
       if (!patient) {
         return grant(jedis.sendCommand(command("SEM.ACQUIRE"), key, "HOLDER", holder, "WAIT", "" + wait));
       }
-      // doc: begin wait
       ProtocolCommand acquire = () -> "SEM.ACQUIRE".getBytes();
       Object grant = jedis.sendBlockingCommand(acquire, key, "HOLDER", holder, "CAPACITY", "8",
           "LEASE", "30000", "WAIT", "" + wait);
       if (grant == null) {
         return null; // the wait timed out
       }
-      // doc: end
       return grant(grant);
     }
 
     @Override
     public long renew(String key, String holder, long token) {
-      // doc: begin renew
       ProtocolCommand renew = () -> "SEM.RENEW".getBytes();
       long lease = (Long) jedis.sendCommand(renew, key, holder, "LEASE", "30000", "TOKEN", "" + token);
-      // doc: end
       return lease;
     }
 
     @Override
     public long release(String key, String holder) {
-      // doc: begin release
       ProtocolCommand release = () -> "SEM.RELEASE".getBytes();
       long released = (Long) jedis.sendCommand(release, key, holder); // 0 if it was no longer held
-      // doc: end
       return released;
     }
 

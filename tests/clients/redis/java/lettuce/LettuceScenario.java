@@ -122,7 +122,6 @@ public final class LettuceScenario implements Client {
 
     @Override
     public Grant acquire(String key, String holder) {
-      // doc: begin acquire
       ProtocolKeyword acquire = () -> "SEM.ACQUIRE".getBytes();
       List<?> grant = connection.sync().dispatch(acquire, new ArrayOutput<>(StringCodec.UTF8),
           new CommandArgs<>(StringCodec.UTF8).addKey(key).add("HOLDER").addValue(holder)
@@ -132,13 +131,11 @@ public final class LettuceScenario implements Client {
       }
       long token = (Long) grant.get(1);
       long slot = (Long) grant.get(2);
-      // doc: end
       return new Grant((String) grant.get(0), token, slot, (Long) grant.get(3));
     }
 
     @Override
     public Grant await(String key, String holder, int wait) {
-      // doc: begin wait
       // Use a dedicated connection, with connection.setTimeout(…) longer than the wait.
       ProtocolKeyword acquire = () -> "SEM.ACQUIRE".getBytes();
       List<?> grant = connection.sync().dispatch(acquire, new ArrayOutput<>(StringCodec.UTF8),
@@ -147,28 +144,23 @@ public final class LettuceScenario implements Client {
       if (grant.size() < 4) {
         return null; // the wait timed out
       }
-      // doc: end
       return new Grant((String) grant.get(0), (Long) grant.get(1), (Long) grant.get(2), (Long) grant.get(3));
     }
 
     @Override
     public long renew(String key, String holder, long token) {
-      // doc: begin renew
       ProtocolKeyword renew = () -> "SEM.RENEW".getBytes();
       long lease = connection.sync().dispatch(renew, new IntegerOutput<>(StringCodec.UTF8),
           new CommandArgs<>(StringCodec.UTF8).addKey(key).addValue(holder)
               .add("LEASE").add(30000).add("TOKEN").add(token));
-      // doc: end
       return lease;
     }
 
     @Override
     public long release(String key, String holder) {
-      // doc: begin release
       ProtocolKeyword release = () -> "SEM.RELEASE".getBytes();
       long released = connection.sync().dispatch(release, new IntegerOutput<>(StringCodec.UTF8),
           new CommandArgs<>(StringCodec.UTF8).addKey(key).addValue(holder)); // 0 if it was no longer held
-      // doc: end
       return released;
     }
 

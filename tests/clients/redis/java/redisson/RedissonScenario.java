@@ -96,7 +96,6 @@ public final class RedissonScenario implements Client {
 
     @Override
     public Grant acquire(String key, String holder) {
-      // doc: begin acquire
       RedisStrictCommand<List<Object>> acquire = new RedisStrictCommand<>("SEM.ACQUIRE", new ObjectListReplayDecoder<>());
       List<Object> grant = connection.sync(StringCodec.INSTANCE, acquire,
           key, "HOLDER", holder, "CAPACITY", 8, "LEASE", 30000);
@@ -105,13 +104,11 @@ public final class RedissonScenario implements Client {
       }
       long token = (Long) grant.get(1);
       long slot = (Long) grant.get(2);
-      // doc: end
       return new Grant((String) grant.get(0), token, slot, (Long) grant.get(3));
     }
 
     @Override
     public Grant await(String key, String holder, int wait) {
-      // doc: begin wait
       // Use a dedicated client, with config.setCommandTimeout(…) longer than the wait.
       RedisStrictCommand<List<Object>> acquire = new RedisStrictCommand<>("SEM.ACQUIRE", new ObjectListReplayDecoder<>());
       List<Object> grant = connection.sync(StringCodec.INSTANCE, acquire,
@@ -119,25 +116,20 @@ public final class RedissonScenario implements Client {
       if (grant == null || grant.isEmpty()) {
         return null; // the wait timed out
       }
-      // doc: end
       return new Grant((String) grant.get(0), (Long) grant.get(1), (Long) grant.get(2), (Long) grant.get(3));
     }
 
     @Override
     public long renew(String key, String holder, long token) {
-      // doc: begin renew
       long lease = connection.sync(StringCodec.INSTANCE, new RedisStrictCommand<Long>("SEM.RENEW"),
           key, holder, "LEASE", 30000, "TOKEN", token);
-      // doc: end
       return lease;
     }
 
     @Override
     public long release(String key, String holder) {
-      // doc: begin release
       long released = connection.sync(StringCodec.INSTANCE, new RedisStrictCommand<Long>("SEM.RELEASE"),
           key, holder); // 0 if it was no longer held
-      // doc: end
       return released;
     }
 

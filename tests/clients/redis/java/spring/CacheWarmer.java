@@ -14,7 +14,6 @@ import org.springframework.dao.DataAccessException;
 import org.springframework.data.redis.connection.RedisStandaloneConfiguration;
 import org.springframework.stereotype.Component;
 
-// doc: begin startup
 // Spring Boot reports readiness only after its runners have returned. An exception fails the start.
 @Component
 class CacheWarmer implements ApplicationRunner {
@@ -80,4 +79,3 @@ class CacheWarmer implements ApplicationRunner {
     }
   }
 }
-// doc: end

@@ -15,7 +15,6 @@ import org.springframework.data.redis.connection.lettuce.LettuceClientConfigurat
 import org.springframework.data.redis.connection.lettuce.LettuceConnection;
 import org.springframework.data.redis.connection.lettuce.LettuceConnectionFactory;
 
-// doc: begin connect
 record SemCommands(LettuceConnectionFactory factory) implements AutoCloseable {
   static SemCommands connect(RedisStandaloneConfiguration server, Duration timeout) {
     var options = LettuceClientConfiguration.builder().commandTimeout(timeout).build();
@@ -45,4 +44,3 @@ record SemCommands(LettuceConnectionFactory factory) implements AutoCloseable {
     factory.destroy();
   }
 }
-// doc: end

@@ -81,7 +81,7 @@ public final class SpringScenario implements Client {
     return server;
   }
 
-  /** Returns the options for a protocol version or for TLS, which the page's connect leaves out. */
+  /** Returns the options for a protocol version or for TLS, which SemCommands.connect leaves out. */
   private static LettuceClientConfiguration options(Target target) {
     var options = LettuceClientConfiguration.builder();
     ClientOptions.Builder lettuce = ClientOptions.builder();
@@ -99,42 +99,34 @@ public final class SpringScenario implements Client {
   record SpringLink(SemCommands sem) implements Link {
     @Override
     public Grant acquire(String key, String holder) {
-      // doc: begin acquire
       var grant = sem.callForArray("SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8, "LEASE", 30_000);
       if (grant.size() < 4) {
         return null; // no permit is free; ArrayOutput decodes null as a list without a grant
       }
       long token = (Long) grant.get(1);
       long slot = (Long) grant.get(2);
-      // doc: end
       return new Grant(Text.of(grant.get(0)), token, slot, (Long) grant.get(3));
     }
 
     @Override
     public Grant await(String key, String holder, int wait) {
-      // doc: begin wait
       // Use a second SemCommands for waits, whose timeout is longer than the wait.
       var grant = sem.callForArray("SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8, "LEASE", 30_000, "WAIT", wait);
       if (grant.size() < 4) {
         return null; // the wait timed out
       }
-      // doc: end
       return new Grant(Text.of(grant.get(0)), (Long) grant.get(1), (Long) grant.get(2), (Long) grant.get(3));
     }
 
     @Override
     public long renew(String key, String holder, long token) {
-      // doc: begin renew
       long lease = sem.callForInteger("SEM.RENEW", key, holder, "TOKEN", token);
-      // doc: end
       return lease;
     }
 
     @Override
     public long release(String key, String holder) {
-      // doc: begin release
       long released = sem.callForInteger("SEM.RELEASE", key, holder); // 0 if it was no longer held
-      // doc: end
       return released;
     }
 

@@ -21,7 +21,7 @@ import shared.Target;
 import shared.Text;
 import spring.SpringScenario.SpringLink;
 
-/** Tests the two defaults that the page warns of, and its start-up in a Spring Boot application. */
+/** Tests the two defaults that SemCommands avoids, and CacheWarmer in a Spring Boot application. */
 final class SpringSteps {
   private static final String CACHE_KEY = "cache-load"; // as in CacheWarmer
 
@@ -49,7 +49,7 @@ final class SpringSteps {
   }
 
   private String sharing() throws Exception {
-    check("with the page's factory, the waiter gets the permit", handsOver(sem, 50_000), true);
+    check("with the factory of SemCommands, the waiter gets the permit", handsOver(sem, 50_000), true);
 
     var factory = new LettuceConnectionFactory(SpringScenario.server(target));
     factory.start();
@@ -111,7 +111,7 @@ final class SpringSteps {
     return "a load that would outlast the lease is stopped before that ends";
   }
 
-  /** Starts an application with the page's CacheWarmer, and closes it again. */
+  /** Starts an application with CacheWarmer, and closes it again. */
   private Void start(Cache cache) {
     new SpringApplicationBuilder(CacheWarmer.class)
         .bannerMode(Banner.Mode.OFF)

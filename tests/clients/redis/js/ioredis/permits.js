@@ -1,17 +1,14 @@
 'use strict';
-// Snippets for docs/reference/clients.md.
+// The example that docs/reference/clients.md links to.
 
 async function acquire(client, key, holder) {
-  // doc: begin acquire
   const grant = await client.call('SEM.ACQUIRE', key, 'HOLDER', holder, 'CAPACITY', 8, 'LEASE', 30_000);
   if (!grant) return null; // no permit is free
   const [, token, slot, lease] = grant;
-  // doc: end
   return { token, slot, lease };
 }
 
 async function acquireWaiting(client, key, holder, wait) {
-  // doc: begin wait
   const blocking = client.duplicate(); // a dedicated connection for the wait
   try {
     const grant = await blocking.call('SEM.ACQUIRE', key, 'HOLDER', holder, 'CAPACITY', 8, 'LEASE', 30_000, 'WAIT', wait);
@@ -21,20 +18,15 @@ async function acquireWaiting(client, key, holder, wait) {
   } finally {
     blocking.disconnect(); // also leaves the queue
   }
-  // doc: end
 }
 
 async function renew(client, key, holder, token) {
-  // doc: begin renew
   const lease = await client.call('SEM.RENEW', key, holder, 'LEASE', 30_000, 'TOKEN', token);
-  // doc: end
   return lease;
 }
 
 async function release(client, key, holder) {
-  // doc: begin release
   const released = await client.call('SEM.RELEASE', key, holder); // 0 if it was no longer held
-  // doc: end
   return released;
 }
 

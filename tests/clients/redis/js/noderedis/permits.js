@@ -1,17 +1,14 @@
 'use strict';
-// Snippets for docs/reference/clients.md. All command arguments must be strings.
+// The example that docs/reference/clients.md links to. All command arguments must be strings.
 
 async function acquire(client, key, holder) {
-  // doc: begin acquire
   const grant = await client.sendCommand(['SEM.ACQUIRE', key, 'HOLDER', holder, 'CAPACITY', '8', 'LEASE', '30000']);
   if (!grant) return null; // no permit is free
   const [, token, slot, lease] = grant;
-  // doc: end
   return { token, slot, lease };
 }
 
 async function acquireWaiting(client, key, holder, wait) {
-  // doc: begin wait
   const blocking = client.duplicate(); // a dedicated connection for the wait
   blocking.on('error', () => {}); // the pending command gets the error too
   await blocking.connect();
@@ -24,20 +21,15 @@ async function acquireWaiting(client, key, holder, wait) {
   } finally {
     blocking.destroy(); // also leaves the queue
   }
-  // doc: end
 }
 
 async function renew(client, key, holder, token) {
-  // doc: begin renew
   const lease = await client.sendCommand(['SEM.RENEW', key, holder, 'LEASE', '30000', 'TOKEN', `${token}`]);
-  // doc: end
   return lease;
 }
 
 async function release(client, key, holder) {
-  // doc: begin release
   const released = await client.sendCommand(['SEM.RELEASE', key, holder]); // 0 if it was no longer held
-  // doc: end
   return released;
 }
 

@@ -1,4 +1,4 @@
-//! Snippets for docs/reference/clients.md.
+//! The example that docs/reference/clients.md links to.
 
 use redis::{Connection, RedisResult};
 
@@ -6,40 +6,32 @@ use redis::{Connection, RedisResult};
 pub type Grant = (String, i64, i64, i64, i64);
 
 pub fn acquire(con: &mut Connection, key: &str, holder: &str) -> RedisResult<Option<Grant>> {
-    // doc: begin acquire
     let grant: Option<(String, i64, i64, i64, i64)> = redis::cmd("SEM.ACQUIRE")
         .arg(key).arg("HOLDER").arg(holder).arg("CAPACITY").arg(8).arg("LEASE").arg(30_000)
         .query(con)?;
     let Some((holder, token, slot, lease, replayed)) = grant else {
         return Ok(None); // no permit is free
     };
-    // doc: end
     Ok(Some((holder, token, slot, lease, replayed)))
 }
 
 pub fn wait(con: &mut Connection, key: &str, holder: &str, wait: u64) -> RedisResult<Option<Grant>> {
-    // doc: begin wait
     // Use a dedicated connection without a read timeout.
     let grant: Option<(String, i64, i64, i64, i64)> = redis::cmd("SEM.ACQUIRE")
         .arg(key).arg("HOLDER").arg(holder).arg("CAPACITY").arg(8).arg("LEASE").arg(30_000).arg("WAIT").arg(wait)
         .query(con)?;
     // None if the wait timed out
-    // doc: end
     Ok(grant)
 }
 
 pub fn renew(con: &mut Connection, key: &str, holder: &str, token: i64) -> RedisResult<i64> {
-    // doc: begin renew
     let lease: i64 = redis::cmd("SEM.RENEW")
         .arg(key).arg(holder).arg("LEASE").arg(30_000).arg("TOKEN").arg(token)
         .query(con)?;
-    // doc: end
     Ok(lease)
 }
 
 pub fn release(con: &mut Connection, key: &str, holder: &str) -> RedisResult<i64> {
-    // doc: begin release
     let released: i64 = redis::cmd("SEM.RELEASE").arg(key).arg(holder).query(con)?; // 0 if it was no longer held
-    // doc: end
     Ok(released)
 }
