@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated reference")
@@ -35,19 +36,49 @@ func appendHelp(t *testing.T, page *strings.Builder, cmd *cobra.Command) {
 	if cmd.Hidden || cmd.Name() == "completion" {
 		return
 	}
-	var out strings.Builder
-	cmd.SetOut(&out)
-	cmd.Help()
-	for line := range strings.SplitSeq(out.String(), "\n") {
+	for line := range strings.SplitSeq(helpOf(cmd), "\n") {
 		if len(line) > 80 {
 			t.Errorf("%s: help line is wider than 80 columns: %s", cmd.CommandPath(), line)
 		}
 	}
-	text, _, _ := strings.Cut(out.String(), "Global Flags:")
-	fmt.Fprintf(page, "\n## %s\n\n```text\n%s\n```\n", cmd.CommandPath(), strings.TrimSpace(text))
+
+	note := hideSharedFlags(cmd)
+	text, _, _ := strings.Cut(helpOf(cmd), "Global Flags:")
+	text = commandList.ReplaceAllString(text, "")
+	fmt.Fprintf(page, "\n## %s\n\n```text\n%s\n```\n%s", cmd.CommandPath(), strings.TrimSpace(text), note)
 	for _, sub := range cmd.Commands() {
 		appendHelp(t, page, sub)
 	}
+}
+
+// commandList matches a list of subcommands in a help text. The page has a section for each instead.
+var commandList = regexp.MustCompile(`(?m)^[\w ]+:\n(  [a-z]+ {2,}.*\n)+\n`)
+
+func helpOf(cmd *cobra.Command) string {
+	var out strings.Builder
+	cmd.SetOut(&out)
+	cmd.Help()
+	return out.String()
+}
+
+// hideSharedFlags hides the flags that the page has already described for a similar command. It returns a paragraph
+// that names them, or "" if there is no such command.
+func hideSharedFlags(cmd *cobra.Command) string {
+	name, ok := map[string]string{"acquire": "run", "resize": "create"}[cmd.Name()]
+	if !ok {
+		return ""
+	}
+	similar, _, _ := cmd.Root().Find([]string{name})
+
+	var shared []string
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		other := similar.LocalFlags().Lookup(f.Name)
+		if other != nil && other.Usage == f.Usage && other.DefValue == f.DefValue {
+			f.Hidden = true
+			shared = append(shared, "`--"+f.Name+"`")
+		}
+	})
+	return fmt.Sprintf("\nIt also has these flags of [semctl %s](#semctl-%[1]s): %s.\n", name, strings.Join(shared, ", "))
 }
 
 // TestEveryCommandHasAnExample also checks that the examples have valid flags and arguments.

@@ -66,8 +66,9 @@ func TestMarkdownNamesOnlyExistingFlags(t *testing.T) {
 
 // flagsByCommand returns the flags of "semserver", "semctl", "semctl run", "semctl node add" and so on.
 func flagsByCommand(t *testing.T) map[string][]string {
-	// A flag that starts a row of a table or a line of a help text. Elsewhere, the pages only mention flags.
-	definition := regexp.MustCompile("(?m)^(?:\\| `|  -., | {6})(" + flagPattern.String() + ")")
+	// A flag that starts a row of a table or a line of a help text, or is in a list of the flags that two commands
+	// share. Elsewhere, the pages only mention flags.
+	definition := regexp.MustCompile("(?m)(?:^\\| `|^  -., |^ {6}|\\): `|`, `)(" + flagPattern.String() + ")")
 	defined := func(text string) []string {
 		all := []string{"--help", "--version"}
 		for _, match := range definition.FindAllStringSubmatch(text, -1) {
