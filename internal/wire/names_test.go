@@ -43,31 +43,29 @@ func TestNamesFollowTheRules(t *testing.T) {
 	}
 }
 
-func readDoc(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile("../../docs/reference/" + name)
+func TestReferenceNamesEveryField(t *testing.T) {
+	page, err := os.ReadFile("../../docs/reference/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(text)
-}
 
-func TestGlossaryListsTheFieldsInOrder(t *testing.T) {
-	glossary := readDoc(t, "glossary.md")
-	for thing, reply := range map[string]any{"grant": Grant{LeaseReason: "max_hold", OperatorCapacity: 1}, "holder": Holder{}, "waiter": Waiter{}, "group": Group{}, "node": Node{}} {
-		row := "| " + thing + " | `" + strings.Join(names(reply), "`, `") + "` |"
-		if !strings.Contains(glossary, row) {
-			t.Errorf("docs/reference/glossary.md lacks the row %s", row)
-		}
+	replies := map[string]any{
+		"Detailed replies":   Grant{LeaseReason: "max_hold", OperatorCapacity: 1},
+		"SEM.HOLDERS":        Holder{},
+		"SEM.WAITERS":        Waiter{},
+		"SEM.NODE LIST":      Node{},
+		"SEM.INFO fields":    Semaphore{},
+		"SEM.GROUPS columns": Group{},
 	}
-}
-
-func TestReferenceExplainsEveryFieldOfInfo(t *testing.T) {
-	_, section, _ := strings.Cut(readDoc(t, "commands.md"), "## SEM.INFO fields")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, name := range names(Semaphore{}) {
-		if !strings.Contains(section, "`"+name+"`") {
-			t.Errorf("docs/reference/commands.md does not explain %s", name)
+	for heading, reply := range replies {
+		_, section, _ := strings.Cut(string(page), "# "+heading+"\n")
+		section, _, _ = strings.Cut(section, "\n#")
+		for _, name := range names(reply) {
+			// A field is in backquotes or in a list, unlike the same word in a sentence.
+			field := regexp.MustCompile("(`|\\[|[:,] (and )?)" + name + `\b`)
+			if !field.MatchString(section) {
+				t.Errorf("docs/reference/commands.md: the section %q lacks the field %s", heading, name)
+			}
 		}
 	}
 }
