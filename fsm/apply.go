@@ -40,7 +40,7 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 	}
 	s.sweep()
 
-	s.steps = s.budgets.requests
+	s.steps = s.workLimits.requests
 	for len(e.batches.rest) > 0 {
 		if err := s.applyBatch(&e.batches, &result); err != nil {
 			return Result{}, fmt.Errorf("fsm: entry: batch: %w", err)
@@ -99,7 +99,7 @@ func (s *State) applyBatch(r *reader, result *Result) error {
 
 	for i := 0; i < b.Requests && b.requests.err == nil; i++ {
 		s.ticket = semaphore.Ticket{Process: b.Process, Number: b.First + uint64(i)}
-		s.steps = max(s.steps, s.budgets.eachRequest)
+		s.steps = max(s.steps, s.workLimits.eachRequest)
 		reply := s.applyRequest(&b.requests)
 		if s.wantReplies {
 			replies[i] = reply

@@ -1,7 +1,7 @@
 package fsm
 
 // One request or one moment can set off any amount of work: a Resize lets 100,000 waiters through, or as many leases
-// expire together. So each entry has a budget of steps, and leaves the rest to the following entries. A step takes a
+// expire together. So each entry has a work limit, counted in steps, and leaves the rest to the following entries. A step takes a
 // few microseconds: it processes a deadline, grants or rejects a waiter, or looks at itemsPerStep waiters or ranges of
 // slots. Steps are counted and not timed, so all nodes stop at the same place.
 //
@@ -19,8 +19,8 @@ package fsm
 // itemsPerStep is the number of cheap operations, such as looking at a waiter, that count as one step.
 const itemsPerStep = 16
 
-// budgets are the steps that one entry may take. They are part of the rules; see NewestVersion.
-type budgets struct {
+// workLimits are the steps that one entry may take. They are part of the rules; see NewestVersion.
+type workLimits struct {
 	// sweep is for each of the three parts of the sweep.
 	sweep int
 	// requests is shared by all requests of the entry.
@@ -30,24 +30,24 @@ type budgets struct {
 	eachRequest int
 }
 
-// stepsPerEntry keeps an entry within about 10 ms for each budget that it uses up.
+// stepsPerEntry keeps an entry within about 10 ms for each limit that it reaches.
 const stepsPerEntry = 2048
 
-func defaultBudgets() budgets {
-	return budgets{sweep: stepsPerEntry, requests: stepsPerEntry, eachRequest: 8}
+func defaultWorkLimits() workLimits {
+	return workLimits{sweep: stepsPerEntry, requests: stepsPerEntry, eachRequest: 8}
 }
 
-// sweep works on the backlog. Each part has its own budget, so that none can starve another.
+// sweep works on the backlog. Each part has its own limit, so that none can starve another.
 func (s *State) sweep() {
 	s.expireRestore()
 
-	s.steps = s.budgets.sweep
+	s.steps = s.workLimits.sweep
 	s.markLostWaiters()
 
-	s.steps = s.budgets.sweep
+	s.steps = s.workLimits.sweep
 	s.expireAbsentees()
 
-	s.steps = s.budgets.sweep
+	s.steps = s.workLimits.sweep
 	for s.steps > 0 && len(s.due) > 0 && s.due[0].next <= s.now {
 		sem := s.due[0]
 		removed := s.expireNext(sem)
@@ -57,7 +57,7 @@ func (s *State) sweep() {
 	}
 }
 
-// postpone moves a semaphore that has used up a budget behind all others that are due. Otherwise its backlog would
+// postpone moves a semaphore that has reached a work limit behind all others that are due. Otherwise its backlog would
 // delay their deadlines until it is gone.
 func (s *State) postpone(sem *semState) {
 	s.mutable(sem).postponed = s.now

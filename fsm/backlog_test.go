@@ -57,7 +57,7 @@ func TestLargeEventsAreSpreadOverEntries(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			unlimited := withCrowd(t, c.capacity, c.crowd)
-			unlimited.s.budgets = budgets{sweep: math.MaxInt, requests: math.MaxInt}
+			unlimited.s.workLimits = workLimits{sweep: math.MaxInt, requests: math.MaxInt}
 			c.event(unlimited)
 
 			n := withCrowd(t, c.capacity, c.crowd)
@@ -83,7 +83,7 @@ func TestLargeEventsAreSpreadOverEntries(t *testing.T) {
 func TestSwitchingADefaultOffReturnsTheMemoryOfIdleGroups(t *testing.T) {
 	n := newNode(t)
 	n.limits.MaxMemory = 1 << 20
-	n.s.budgets = budgets{sweep: 256, requests: 256, eachRequest: 8}
+	n.s.workLimits = workLimits{sweep: 256, requests: 256, eachRequest: 8}
 	daily := semaphore.Settings{GroupRate: semaphore.NewRate(1, 24*time.Hour, 0), Idle: semaphore.Some(time.Minute)}
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1, Settings: daily})
 	empty := n.s.Stats().Memory
@@ -112,10 +112,10 @@ func TestSwitchingADefaultOffAndOnClearsDebts(t *testing.T) {
 		bucket := semaphore.NewRate(amount, 24*time.Hour, 1)
 		return semaphore.Settings{GroupRate: bucket, GroupBudget: bucket}
 	}
-	for name, steps := range map[string]budgets{"reviewed at once": defaultBudgets(), "not reviewed yet": {}} {
+	for name, steps := range map[string]workLimits{"reviewed at once": defaultWorkLimits(), "not reviewed yet": {}} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
-			n.s.budgets = steps
+			n.s.workLimits = steps
 			spend := semaphore.Acquire{Key: "k", Holder: "h", Group: "g", Permits: 1, Cost: 850}
 			n.at(0, semaphore.Create{Key: "k", Capacity: 1, Settings: daily(1000)}, spend, release("h"))
 
@@ -123,7 +123,7 @@ func TestSwitchingADefaultOffAndOnClearsDebts(t *testing.T) {
 			n.grant(n.at(0, spend))
 
 			// The review does not clear the new debt.
-			n.s.budgets = defaultBudgets()
+			n.s.workLimits = defaultWorkLimits()
 			n.at(0, release("h"))
 			if reply := n.at(0, spend)[0]; reply.WaitReason != semaphore.WaitGroupBudget {
 				t.Errorf("got %s, want a refusal for the group's budget", show(reply))
@@ -207,7 +207,7 @@ func TestNewRequestDoesNotPassTheBacklog(t *testing.T) {
 func TestChangingLimitsDoesNotStallALongQueue(t *testing.T) {
 	n := withCrowd(t, 2, acquire("", 1, time.Second, time.Hour))
 	wantQueued(t, n.at(0, acquire("large", 2, 0, time.Hour)))
-	n.s.budgets = budgets{sweep: 32, requests: 32, eachRequest: 8} // a review takes several entries
+	n.s.workLimits = workLimits{sweep: 32, requests: 32, eachRequest: 8} // a review takes several entries
 
 	// Each entry changes the limits again, and comes after the leases have expired.
 	for second := range int64(20) {
@@ -224,7 +224,7 @@ func TestChangingLimitsDoesNotStallALongQueue(t *testing.T) {
 
 func TestSecondChangeOfLimitsReachesTheReviewedWaiters(t *testing.T) {
 	n := withCrowd(t, 0, acquire("", 2, 0, time.Hour))
-	n.s.budgets = budgets{requests: 4}
+	n.s.workLimits = workLimits{requests: 4}
 	n.at(0, semaphore.Pause{Key: "k", Duration: time.Hour}, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2)})
 	n.at(0, semaphore.SetGroup{Key: "k", Limit: semaphore.OptionalInt{Set: true, Value: 1}})
 
@@ -244,7 +244,7 @@ func TestLowerLimitsApplyBeforeTheReviewEnds(t *testing.T) {
 		request.Group = "late"
 		wantQueued(t, n.at(0, request))
 	}
-	n.s.budgets = budgets{sweep: 32, requests: 32, eachRequest: 8}
+	n.s.workLimits = workLimits{sweep: 32, requests: 32, eachRequest: 8}
 
 	limit := semaphore.Settings{GroupLimit: semaphore.OptionalInt{Set: true, Value: 2}}
 	n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(100), Settings: limit})
@@ -271,7 +271,7 @@ func TestBacklogDoesNotDelayOtherSemaphores(t *testing.T) {
 	n.at(0, quiet("a"), quiet("b"))
 	n.at(0, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(crowd)}, semaphore.Release{Key: "quiet", Holder: "a"})
 	if !slices.Contains(n.granted(), "b") {
-		t.Error("the release did not serve b after another request had used up the budget")
+		t.Error("the release did not serve b after another request had reached the work limit")
 	}
 }
 
@@ -335,12 +335,12 @@ func TestAbsenteesExpireOverSeveralEntries(t *testing.T) {
 	}
 }
 
-// TestNoWaitEndsSilentlyWhateverTheBudgets checks what nodes rely on: a wait that Lookup reports as queued and connected
+// TestNoWaitEndsSilentlyWhateverTheWorkLimits checks what nodes rely on: a wait that Lookup reports as queued and connected
 // stays so until it gets an event or its process is lost.
-func TestNoWaitEndsSilentlyWhateverTheBudgets(t *testing.T) {
+func TestNoWaitEndsSilentlyWhateverTheWorkLimits(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := newGenerator(NewestVersion, rapidIntN(rt))
-		s := withBudgets(New(), drawBudgets(g))
+		s := withWorkLimits(New(), drawWorkLimits(g))
 		connected := func() map[semaphore.Ticket]bool {
 			tickets := make(map[semaphore.Ticket]bool)
 			for _, sem := range s.queues.Values() {

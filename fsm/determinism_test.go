@@ -17,11 +17,11 @@ import (
 func TestSameLogGivesTheSameBytes(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := newGenerator(rapid.IntRange(OldestVersion, NewestVersion).Draw(rt, "version"), rapidIntN(rt))
-		limit := drawBudgets(g)
-		leader := withBudgets(New(), limit)    // computes all replies
-		silent := withBudgets(New(), limit)    // computes none, and takes no snapshot until the end
-		restarted := withBudgets(New(), limit) // restarts from snapshots
-		slow := withBudgets(New(), limit)      // computes some replies, and keeps snapshots open
+		limit := drawWorkLimits(g)
+		leader := withWorkLimits(New(), limit)    // computes all replies
+		silent := withWorkLimits(New(), limit)    // computes none, and takes no snapshot until the end
+		restarted := withWorkLimits(New(), limit) // restarts from snapshots
+		slow := withWorkLimits(New(), limit)      // computes some replies, and keeps snapshots open
 		open := map[*Snapshot][]byte{}
 		var want []byte
 		for range g.n(10, 80) {
@@ -37,7 +37,7 @@ func TestSameLogGivesTheSameBytes(t *testing.T) {
 				rt.Fatalf("the restarted replica differs")
 			}
 			if g.chance(30) {
-				restarted = withBudgets(mustReadSnapshot(rt, want), limit)
+				restarted = withWorkLimits(mustReadSnapshot(rt, want), limit)
 			}
 			if g.chance(30) {
 				open[slow.Snapshot()] = want

@@ -9,7 +9,7 @@
 //   - A ticket is the process ID and the sequence number of a request. It identifies the request in later entries.
 //   - A process is lost when the leader declares it so ([Entry.Disconnect]), or its node restarts or is removed.
 //   - The sweep is the step of Apply that processes the deadlines that have passed, and the rest of the backlog.
-//   - The backlog is the work that did not fit into the budget of its entry (backlog.go).
+//   - The backlog is the work that did not fit into the work limit of its entry (backlog.go).
 //   - A throttle is the rate, the budget and the pause of a semaphore or of a group (throttle.go, bucket.go).
 //   - A plain semaphore has never had a named group, a group setting or a throttle. It is a single queue.
 //
@@ -17,12 +17,12 @@
 //
 //  1. Advance the clock.
 //  2. Open sessions, and disconnect the waiters of lost nodes (sessions.go, lostnode.go).
-//  3. Sweep, within a budget (backlog.go, expiry.go).
+//  3. Sweep, within a work limit (backlog.go, expiry.go).
 //  4. Execute each batch that is the next of its [Session], request by request (acquire.go, release.go,
 //     lease.go, create.go, inspect.go). A request first processes its semaphore's overdue deadlines.
 //
 // An Acquire that cannot be granted joins the queue of its group and is answered [Queued]. Whatever frees
-// permits also grants them to waiters, in the same entry if its budget allows (waitqueue.go). scheduler.go decides
+// permits also grants them to waiters, in the same entry if its work limit allows (waitqueue.go). scheduler.go decides
 // when a grant is possible, ranking.go decides which group is next, and waiter.go orders the waiters of a group.
 // An [Event] reports the end of a wait.
 //

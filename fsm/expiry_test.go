@@ -44,12 +44,12 @@ func TestReadsDuringASweepExpireTheSameWithAndWithoutReplies(t *testing.T) {
 		semaphore.Check{Key: "9", Holder: "9", Token: 10}, semaphore.Reconcile{Key: "9"},
 	} {
 		n := withLeases(t, 100, 10)
-		n.s.budgets.sweep = 5
+		n.s.workLimits.sweep = 5
 		n.at(2000, read)
 		if got := n.s.Stats().Expired; got != 15 {
 			t.Errorf("%T: got %d leases expired, want 5 by the sweep and 10 by the read", read, got)
 		}
-		follower := withBudgets(New(), n.s.budgets)
+		follower := withWorkLimits(New(), n.s.workLimits)
 		for _, entry := range n.log {
 			if _, err := follower.Apply(entry, testTerm, nil); err != nil {
 				t.Fatal(err)
@@ -64,7 +64,7 @@ func TestReadsDuringASweepExpireTheSameWithAndWithoutReplies(t *testing.T) {
 func TestLateExpiryKeepsTheOrderOfTime(t *testing.T) {
 	for _, limit := range []int{0, stepsPerEntry} {
 		n := newNode(t)
-		n.s.budgets.sweep = limit
+		n.s.workLimits.sweep = limit
 		n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, ms(50), 0))
 		n.at(0, acquire("timed out", 1, 0, ms(49)), acquire("in time", 1, 0, ms(51)))
 		rows := n.one(n.at(100, semaphore.Holders{Key: "k", Count: 10})).(*semaphore.HolderPage).Rows
@@ -76,7 +76,7 @@ func TestLateExpiryKeepsTheOrderOfTime(t *testing.T) {
 
 func TestRepeatAfterATimeoutJoinsTheEndOfTheQueue(t *testing.T) {
 	n := newNode(t)
-	n.s.budgets.sweep = 0
+	n.s.workLimits.sweep = 0
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, 0, 0))
 	n.at(0, acquire("b", 1, 0, ms(50)), acquire("c", 1, 0, time.Minute))
 	wantQueued(t, n.at(60, acquire("b", 1, 0, time.Minute)))

@@ -121,14 +121,14 @@ func mustReadSnapshot(t fataler, data []byte) *State {
 
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-func withBudgets(s *State, b budgets) *State {
-	s.budgets = b
+func withWorkLimits(s *State, b workLimits) *State {
+	s.workLimits = b
 	return s
 }
 
-// drawBudgets often returns budgets so small that every kind of backlog occurs.
-func drawBudgets(g *generator) budgets {
-	return pick(g, budgets{sweep: 1}, budgets{sweep: 2, eachRequest: 1}, budgets{requests: 3}, defaultBudgets())
+// drawWorkLimits often returns limits so small that every kind of backlog occurs.
+func drawWorkLimits(g *generator) workLimits {
+	return pick(g, workLimits{sweep: 1}, workLimits{sweep: 2, eachRequest: 1}, workLimits{requests: 3}, defaultWorkLimits())
 }
 
 const testGrace = 30 * time.Millisecond

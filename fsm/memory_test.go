@@ -13,7 +13,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// maxBytesPerHolder is the memory budget of a holder, including a tenth of its semaphore.
+// maxBytesPerHolder is the most memory that a holder may use, including a tenth of its semaphore.
 const maxBytesPerHolder = 250
 
 func heapInUse() uint64 {

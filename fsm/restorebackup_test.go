@@ -430,7 +430,7 @@ func contents(s *State) (lines []string) {
 func TestRestoreGivesTheSameStateOnAllReplicas(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := newGenerator(NewestVersion, rapidIntN(rt))
-		source := withBudgets(New(), drawBudgets(g))
+		source := withWorkLimits(New(), drawWorkLimits(g))
 		for range g.n(0, 60) {
 			g.step(source).apply(rt, source, nil)
 		}

@@ -38,13 +38,13 @@ type State struct {
 	// Invariant: only objects of the current epoch are modified. The others are copied first.
 	// Invariant: the state of a restore has the same epoch, because its objects move here when the restore is complete.
 	epoch uint32
-	// budgets is defaultBudgets, unless a test lowers them.
-	budgets budgets
+	// workLimits is defaultWorkLimits, unless a test lowers them.
+	workLimits workLimits
 
 	// Valid only during Apply.
 
 	wall        int64                     // the entry's wall clock, in Unix microseconds
-	steps       int                       // what is left of the current budget; a costly step can make it negative
+	steps       int                       // what is left of the current work limit; a costly step can make it negative
 	wanted      func(process uint64) bool // the argument of Apply
 	events      []Event                   // for Result.Events
 	expired     []semaphore.Expiry        // for Result.Expired
@@ -58,8 +58,8 @@ type State struct {
 // New returns an empty state with the clock at 0.
 func New() *State {
 	return &State{
-		version: OldestVersion,
-		budgets: defaultBudgets(),
+		version:    OldestVersion,
+		workLimits: defaultWorkLimits(),
 	}
 }
 

@@ -47,7 +47,7 @@ func fixedLogChecksums(t *testing.T, version int) string {
 	}
 	for seed := range uint64(200) {
 		g := newGenerator(version, seededIntN(seed))
-		s := withBudgets(New(), drawBudgets(g))
+		s := withWorkLimits(New(), drawWorkLimits(g))
 		for range 100 {
 			e := g.step(s)
 			add(s, e.encode(), e.apply(t, s, wantAll))

@@ -30,7 +30,7 @@ type admissionControl struct {
 	urgentWasLast bool
 }
 
-// An admissionState says whether a worker may make a call with the full work budget.
+// An admissionState says whether a worker may make a call with the full work limit.
 type admissionState int
 
 const (

@@ -115,7 +115,7 @@ func TestRepliesDoNotWaitForTheEndOfALongPipeline(t *testing.T) {
 	c.want("+OK\r\n" + strings.Repeat(":0\r\n", 7) + "+PONG\r\n")
 }
 
-// A large command must be read by conn.read, which charges it to the budget and lets other connections take turns.
+// A large command must be read by conn.read, which charges it to the buffer limit and lets other connections take turns.
 func TestBatchDoesNotWaitForALargeCommand(t *testing.T) {
 	r := start(t)
 	input := request("SEM.RELEASE k a") + "SEM.RELEASE k b" + strings.Repeat(" ", 4*stream.BufferSize) + "\r\n"

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
@@ -30,7 +30,7 @@ func transactionCommands() []*command.Spec {
 type transaction struct {
 	commands [][][]byte // each as Stream.Next returned it
 	bytes    int        // total size of all arguments
-	memory   int        // size of commands, for the budget
+	memory   int        // size of commands, for the buffer limit
 	rows     int        // how many rows the listings may return
 	failed   bool       // a command was rejected, so EXEC fails
 }
@@ -158,7 +158,7 @@ func (c *conn) admitTransaction(tx *transaction) error {
 	}
 
 	memory := tx.memory + memoryOfCalls(len(tx.commands), tx.bytes)
-	if memory > budget.Allowance && !c.reserve(memory) {
+	if memory > bufferlimit.Allowance && !c.reserve(memory) {
 		c.leaveListings()
 		return errNoMemory
 	}

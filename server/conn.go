@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/session"
@@ -25,14 +25,14 @@ type conn struct {
 	stream  *stream.Stream
 	out     *stream.Writer // that of stream
 	session *session.Session
-	slot    *limit.Slot     // in Server.slots
-	account *budget.Account // in Server.buffers
+	slot    *limit.Slot          // in Server.slots
+	account *bufferlimit.Account // in Server.buffers
 
 	// These fields belong to the connection's goroutine.
 	closing  bool         // the connection closes after the next flush
 	pinned   bool         // the client has logged in at least once, so its slot cannot be evicted
 	tx       *transaction // nil outside MULTI
-	reserved int          // bytes that the budget has granted until the next flush
+	reserved int          // bytes that the buffer limiter has granted until the next flush
 	channels []string     // the channels that the client has subscribed to
 
 	// batch holds the pipelined requests that the backend has not seen yet.

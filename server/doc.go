@@ -2,12 +2,12 @@
 // about semaphores. This package accepts connections, pipelines their commands and encodes the replies. It builds on six
 // packages, which know nothing of it:
 //
-//	socket   one connection, with or without TLS
-//	stream   commands from a socket, and replies to it
-//	command  from words to a checked request
-//	session  a client's login, requests and waits; the HTTP port uses it too
-//	limit    shares of the connections and listings
-//	budget   the memory of all clients
+//	socket       one connection, with or without TLS
+//	stream       commands from a socket, and replies to it
+//	command      from words to a checked request
+//	session      a client's login, requests and waits; the HTTP port uses it too
+//	limit        shares of the connections and listings
+//	bufferlimit  the memory of all clients
 //
 // # Path of a SEM.ACQUIRE
 //
@@ -33,7 +33,7 @@
 //   - A command's arguments point into the read buffer. They are invalid after any call that can read, including
 //     Stream.Gone and flush.
 //   - Before a connection waits for its client, it leaves the gate (listings.go), flushes, and charges what it still holds
-//     to the budget (memory.go).
+//     to the buffer limit (memory.go).
 //
 // # Adding a command
 //

@@ -10,7 +10,7 @@ import (
 
 const (
 	// maxRowsInProgress limits the rows of the listings that the server is fetching and encoding, over all connections.
-	// The budget cannot limit them, because their size is not known yet. The limit also keeps listings from crowding
+	// The buffer limit cannot cover them, because their size is not known yet. The limit also keeps listings from crowding
 	// out other requests in the backend.
 	maxRowsInProgress = 4 * semaphore.MaxCount
 	// listingQueueTimeout is how long a listing waits in the queue.
@@ -41,7 +41,7 @@ func (c *conn) enterListings(rows int) error {
 	return nil
 }
 
-// leaveListings charges the encoded listing to the budget, and only then lets the next one begin.
+// leaveListings charges the encoded listing to the buffer limit, and only then lets the next one begin.
 func (c *conn) leaveListings() {
 	if c.leaveGate == nil {
 		return

@@ -39,7 +39,7 @@ func memoryOfSlots(replies []semaphore.Reply) (bytes int) {
 }
 
 // hasRoom reports whether the connection may go on without executing its batch and flushing its replies. This is the
-// back-pressure on pipelines: when the budget is tight, they proceed a few commands at a time.
+// back-pressure on pipelines: when memory is tight, they proceed a few commands at a time.
 func (c *conn) hasRoom() bool {
 	if c.out.Len() >= maxOutputBytes {
 		return false
@@ -75,7 +75,7 @@ func (c *conn) endReservation() {
 	}
 }
 
-// chargeBuffers reports the memory of the connection to the budget, which may disconnect other clients to make room. Call
+// chargeBuffers reports the memory of the connection to the buffer limiter, which may disconnect other clients to make room. Call
 // it after that memory has changed, and before the connection blocks.
 func (c *conn) chargeBuffers() {
 	bytes := c.stream.Memory() + c.session.WaitMemory() + c.batch.memory + len(c.unsent)*unsentMemory
@@ -88,7 +88,7 @@ func (c *conn) chargeBuffers() {
 	if c.tx != nil {
 		bytes += c.tx.memory
 	}
-	c.account.Set(bytes - c.reserved) // the budget counts the reserved part already
+	c.account.Set(bytes - c.reserved) // the buffer limiter counts the reserved part already
 }
 
 // emptied returns an empty slice. It reuses the array only if that is small, because an idle connection is not charged for it.

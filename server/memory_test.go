@@ -9,15 +9,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/semaphore"
 )
 
-const testBudget = 1 << 20
+const testBufferLimit = 1 << 20
 
-func withSmallBudget(c *Config) {
-	c.Buffers = budget.New(testBudget, slog.New(slog.DiscardHandler), nil)
+func withSmallBufferLimit(c *Config) {
+	c.Buffers = bufferlimit.New(testBufferLimit, slog.New(slog.DiscardHandler), nil)
 }
 
 // addLongHolders gives semaphore k a listing of about 100 KiB.
@@ -27,7 +27,7 @@ func addLongHolders(c *client) {
 	}
 }
 
-func TestStalledClientsShareOneBudget(t *testing.T) {
+func TestStalledClientsShareOneBufferLimit(t *testing.T) {
 	const clients = 30
 	text := strings.Repeat("x", 100<<10)
 	var channels []string
@@ -84,7 +84,7 @@ func TestStalledClientsShareOneBudget(t *testing.T) {
 				if used := r.cfg.Buffers.Used(); used != 0 {
 					t.Errorf("%d bytes are charged after the stalled clients have left", used)
 				}
-			}, withSmallBudget)
+			}, withSmallBufferLimit)
 		})
 	}
 }
@@ -137,7 +137,7 @@ func TestUnfetchedResultsPreventNewWaits(t *testing.T) {
 		wait := request("SEM.ACQUIRE", "k", "WAIT", "1", "ASYNC", text, "LABEL", text, "GROUP", text, "HOLDER", text, "OWNER", text)
 
 		for waits := 0; strings.HasPrefix(c.raw(wait).reply(), "+WAITING"); waits++ {
-			if waits > budget.DefaultLimit/len(wait) {
+			if waits > bufferlimit.DefaultLimit/len(wait) {
 				t.Fatalf("the server has kept the results of %d waits", waits)
 			}
 			r.fake.endLastWait("k", semaphore.Reply{})
@@ -149,7 +149,7 @@ func TestUnfetchedResultsPreventNewWaits(t *testing.T) {
 	})
 }
 
-func TestPipelinesShareTheBudgetWhileTheBackendIsSlow(t *testing.T) {
+func TestPipelinesShareTheBufferLimitWhileTheBackendIsSlow(t *testing.T) {
 	const clients = 100
 	inBubble(t, func(t *testing.T, r *testServer) {
 		resume := make(chan struct{})
@@ -166,7 +166,7 @@ func TestPipelinesShareTheBudgetWhileTheBackendIsSlow(t *testing.T) {
 		for _, c := range r.allConns() {
 			inFlight += len(c.batch.calls)
 		}
-		if most := (testBudget/2 + clients*(freeBytes+2*callMemory)) / callMemory; inFlight > most {
+		if most := (testBufferLimit/2 + clients*(freeBytes+2*callMemory)) / callMemory; inFlight > most {
 			t.Errorf("%d requests wait for the backend, want at most %d", inFlight, most)
 		}
 
@@ -187,7 +187,7 @@ func TestPipelinesShareTheBudgetWhileTheBackendIsSlow(t *testing.T) {
 		if used := r.cfg.Buffers.Used(); used != 0 {
 			t.Errorf("%d bytes are still counted", used)
 		}
-	}, withSmallBudget)
+	}, withSmallBufferLimit)
 }
 
 func TestSilentClientIsNotChargedForItsLastCommand(t *testing.T) {
@@ -198,7 +198,7 @@ func TestSilentClientIsNotChargedForItsLastCommand(t *testing.T) {
 		if used := r.cfg.Buffers.Used(); used != 0 {
 			t.Errorf("%d bytes are charged", used)
 		}
-	}, withSmallBudget)
+	}, withSmallBufferLimit)
 }
 
 func TestOwnReservationIsNoObstacle(t *testing.T) {
@@ -207,8 +207,8 @@ func TestOwnReservationIsNoObstacle(t *testing.T) {
 		defer r.unregister(c)
 		defer c.endReservation()
 
-		if !c.reserve(testBudget/4) || !c.reserve(testBudget) {
+		if !c.reserve(testBufferLimit/4) || !c.reserve(testBufferLimit) {
 			t.Error("a connection was refused memory because of its own reservation")
 		}
-	}, withSmallBudget)
+	}, withSmallBufferLimit)
 }

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/loglimit"
@@ -43,7 +43,7 @@ type Server struct {
 	backupTime time.Duration // maxBackupTime, except in tests
 
 	// These share the server among its clients.
-	buffers       *budget.Budget // that of sessions
+	buffers       *bufferlimit.Limiter // that of sessions
 	slots         *limit.Conns
 	listings      *limit.Gate // counts rows; see maxRowsInProgress
 	backups       *limit.Gate // see maxBackups

@@ -15,7 +15,7 @@ import (
 
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/cmd/internal/startup"
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/httpapi"
 	"github.com/semserver/semserver/internal/metrics"
 	"github.com/semserver/semserver/internal/version"
@@ -45,7 +45,7 @@ type app struct {
 	https *listener
 
 	// open sets these fields in order. If open fails, shutdown stops the components that are not nil.
-	buffers   *budget.Budget // shared by the Redis port and the HTTP port
+	buffers   *bufferlimit.Limiter // shared by the Redis port and the HTTP port
 	observers *observers
 	api       *httpapi.Server
 	backend   backend
@@ -93,7 +93,7 @@ func (a *app) open() error {
 	a.cancel = cancel
 
 	registry := httpapi.NewRegistry(version.Name())
-	a.buffers = budget.New(int(min(*a.cfg.maxBufferBytes, math.MaxInt)), a.cfg.log, registry)
+	a.buffers = bufferlimit.New(int(min(*a.cfg.maxBufferBytes, math.MaxInt)), a.cfg.log, registry)
 	a.observers = newObservers(a.cfg, registry, a.ready)
 	a.wg.Go(func() { a.cfg.watchReadiness(ctx, a.ready) })
 	if cert := a.cfg.cert; cert != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semserver/internal/eventlog"
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/filewatch"
 	"github.com/semserver/semserver/internal/history"
 	"github.com/semserver/semserver/internal/httpapi"
@@ -94,7 +94,7 @@ func defaultConfig() *config {
 		logLevel:       "info",
 		listen:         "127.0.0.1:7360",
 		http:           "127.0.0.1:7362",
-		maxBufferBytes: new(int64(budget.DefaultLimit)),
+		maxBufferBytes: new(int64(bufferlimit.DefaultLimit)),
 		fromFile:       map[string]string{},
 		level:          new(slog.LevelVar),
 		exit:           os.Exit,

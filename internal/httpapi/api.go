@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/semaphore"
@@ -136,9 +136,9 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []stri
 // readBody reads the body to its end. net/http watches for a disconnect only after that, and a long poll must notice
 // one.
 func (s *Server) readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-	// A client can hold back the end of a body, so a large one counts toward the budget. That needs a login, or strangers
-	// could push users out of the budget.
-	mayBeLarge := r.ContentLength < 0 || r.ContentLength > budget.Allowance
+	// A client can hold back the end of a body, so a large one counts toward the buffer limit. That needs a login, or strangers
+	// could get users disconnected.
+	mayBeLarge := r.ContentLength < 0 || r.ContentLength > bufferlimit.Allowance
 	var body bytes.Buffer
 	if mayBeLarge {
 		if _, err := s.admit(r); err != nil {

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"runtime"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/limit"
 	"github.com/semserver/semserver/internal/socket"
 )
@@ -44,9 +44,9 @@ type conn struct {
 	*socket.Conn
 
 	log     *slog.Logger
-	account *budget.Account // holds the bytes of the current request or response; only the handler uses it
-	slot    *limit.Slot     // never nil; see newConns
-	user    string          // of the last request with a login
+	account *bufferlimit.Account // holds the bytes of the current request or response; only the handler uses it
+	slot    *limit.Slot          // never nil; see newConns
+	user    string               // of the last request with a login
 
 	keepAtShutdown func() bool // cancels the abort at shutdown; call it once there is a request
 

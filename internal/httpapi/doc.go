@@ -14,7 +14,7 @@
 // An acquire that waits for a permit keeps its HTTP request open. This package calls that a long poll.
 //
 // No client can take what the others need. Package limit shares the connections, the long polls and the expensive reads
-// (limits.go), and package budget the memory of unread responses. A request without a login never reaches the backend.
+// (limits.go), and package bufferlimit the memory of unread responses. A request without a login never reaches the backend.
 //
 // In a graceful shutdown, call [Server.Drain] first, so that load balancers stop sending clients. Call
 // [Server.Shutdown] last, so that metrics stay available until the end.

@@ -9,14 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/semaphore"
 )
 
 func withConns(limit int) func(*Config) { return func(c *Config) { c.MaxConns = limit } }
 
 func withBuffers(limit int) func(*Config) {
-	return func(c *Config) { c.Buffers = budget.New(limit, slog.New(slog.DiscardHandler), nil) }
+	return func(c *Config) { c.Buffers = bufferlimit.New(limit, slog.New(slog.DiscardHandler), nil) }
 }
 
 func (f *fixture) waiters() int64 {
@@ -148,7 +148,7 @@ func (f *fixture) fillListing(holders int) {
 	}
 }
 
-func TestUnreadResponsesStayWithinTheBudget(t *testing.T) {
+func TestUnreadResponsesStayWithinTheBufferLimit(t *testing.T) {
 	for _, path := range []string{sem + "/holders", sem + "/holders?cached=true", "/metrics"} {
 		withFakeTime(t, func(f *fixture) {
 			f.fillListing(100)
@@ -176,7 +176,7 @@ func TestUnreadResponsesStayWithinTheBudget(t *testing.T) {
 	}
 }
 
-func TestLargeUnfinishedBodyNeedsALoginAndCountsTowardTheBudget(t *testing.T) {
+func TestLargeUnfinishedBodyNeedsALoginAndCountsTowardTheBufferLimit(t *testing.T) {
 	withFakeTime(t, func(f *fixture) {
 		announce := func(login string) exchange {
 			e := exchange{f.connect(), f.T, "acquire"}

@@ -46,7 +46,7 @@ func readInside(gate *limit.Gate, r *http.Request, user string, read func() resp
 	}
 	defer leave()
 
-	// Charge the response before the next read can start, so that only those inside the gate are outside the budget.
+	// Charge the response before the next read can start, so that only those inside the gate are outside the buffer limit.
 	resp := read()
 	conn.account.Set(resp.size())
 	return resp

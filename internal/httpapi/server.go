@@ -14,7 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/history"
 	"github.com/semserver/semserver/internal/httpapi/console"
 	"github.com/semserver/semserver/internal/limit"
@@ -51,7 +51,7 @@ type Config struct {
 	Exporter *metrics.Exporter
 	History  *history.History
 	// Buffers limits the memory of unread responses and of large, unfinished request bodies.
-	Buffers *budget.Budget
+	Buffers *bufferlimit.Limiter
 	// Logger receives the errors of net/http and of scrapes.
 	Logger *slog.Logger
 	// MaxConns limits the open connections, and must be positive. Half of them can be long polls.

@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/metrics"
 	"github.com/semserver/semserver/internal/socket"
 )
@@ -34,7 +34,7 @@ func newConfig(ready func() error, registry prometheus.Gatherer) Config {
 		Ready:    ready,
 		Metrics:  registry,
 		Exporter: metrics.New(metrics.Config{}, ready),
-		Buffers:  budget.New(budget.DefaultLimit, log, nil),
+		Buffers:  bufferlimit.New(bufferlimit.DefaultLimit, log, nil),
 		Logger:   log,
 		MaxConns: DefaultMaxConns,
 	}

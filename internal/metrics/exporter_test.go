@@ -147,7 +147,7 @@ func TestSelectionIsBoundedAndStable(t *testing.T) {
 
 func TestDiscoveryIsSpreadOverScrapes(t *testing.T) {
 	run(t, Config{Limit: 1, Patterns: []string{"last"}}, func(f *fixture) {
-		for i := range scanBudget {
+		for i := range maxScanned {
 			f.create(fmt.Sprint(i))
 		}
 		f.create("last")

@@ -16,7 +16,7 @@ import (
 // Limits of the work of one scrape or round of samples. The next one continues.
 const (
 	scanPage   = 500  // keys per Scan
-	scanBudget = 5000 // keys after which the scan stops
+	maxScanned = 5000 // keys after which the scan stops
 	maxSkipped = 500  // skipped keys after which the scan stops, because replaceIdle inspects each of them
 	maxUsed    = 250  // capacity of selection.used
 )
@@ -105,7 +105,7 @@ func (s *selection) matches(key string) bool {
 // not fit.
 func (s *selection) discover(backend Reader) (skipped []string, err error) {
 	scanned := 0
-	for scanned < scanBudget && len(skipped) < maxSkipped {
+	for scanned < maxScanned && len(skipped) < maxSkipped {
 		scan := semaphore.Scan{Cursor: s.cursor, Count: scanPage}
 		reply := backend.Do([]semaphore.Request{scan})[0]
 		if reply.Err != nil {

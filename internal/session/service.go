@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/internal/acl"
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/semaphore"
@@ -27,8 +27,8 @@ type Config struct {
 	// Protected rejects remote clients unless a password or a client certificate is required.
 	Protected bool
 
-	// Buffers limits the memory that clients occupy. If nil, there is a new budget with the default limit.
-	Buffers *budget.Budget
+	// Buffers limits the memory that clients occupy. If nil, there is a new limiter with the default limit.
+	Buffers *bufferlimit.Limiter
 	// CheckRequest, if set, returns an error for a request that the backend rejects whatever its state. A transaction
 	// then fails while it is queued, and changes nothing. It is called concurrently and must not block.
 	CheckRequest func(semaphore.Request) error
@@ -66,7 +66,7 @@ func NewService(backend semaphore.Backend, commands *command.Table, cfg Config) 
 		cfg.Users = FixedUsers(acl.Passwords{})
 	}
 	if cfg.Buffers == nil {
-		cfg.Buffers = budget.New(budget.DefaultLimit, cfg.Logger, nil)
+		cfg.Buffers = bufferlimit.New(bufferlimit.DefaultLimit, cfg.Logger, nil)
 	}
 
 	s := &Service{
@@ -85,7 +85,7 @@ func NewService(backend semaphore.Backend, commands *command.Table, cfg Config) 
 func (s *Service) Users() *Users { return s.cfg.Users }
 
 // Buffers returns [Config.Buffers], or its default.
-func (s *Service) Buffers() *budget.Budget { return s.cfg.Buffers }
+func (s *Service) Buffers() *bufferlimit.Limiter { return s.cfg.Buffers }
 
 // SetTemplates replaces [Config.Templates] for the requests that arrive from now on. Existing semaphores keep their
 // settings. The rules must pass [command.Bounds.CheckTemplates].

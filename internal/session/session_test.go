@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/internal/testing/membackend"
 	"github.com/semserver/semserver/semaphore"
@@ -202,7 +202,7 @@ func TestLongTagsOfOpenWaitsAreLimited(t *testing.T) {
 	for name, usedByOthers := range map[string]int{"alone": 0, "with other clients": limit / 2} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, "", func(f *fixture) {
-				f.cfg.Buffers = budget.New(limit, f.cfg.Logger, nil)
+				f.cfg.Buffers = bufferlimit.New(limit, f.cfg.Logger, nil)
 				f.cfg.Buffers.NewAccount("other", func() {}).Set(usedByOthers)
 				f.run("SEM.ACQUIRE k HOLDER a")
 				s := f.Open(&fakeClient{}, Peer{})
@@ -214,7 +214,7 @@ func TestLongTagsOfOpenWaitsAreLimited(t *testing.T) {
 					reply = f.waitAsync(s, long, "LABEL", long, "GROUP", long)
 				}
 
-				stop := max(budget.Allowance, limit/2-usedByOthers)
+				stop := max(bufferlimit.Allowance, limit/2-usedByOthers)
 				if got := s.WaitMemory(); reply.Err != errTooMuchMemory || got < stop || got > stop+3*len(long) {
 					f.Errorf("got %v at %d bytes, want %v at %d", reply.Err, got, errTooMuchMemory, stop)
 				}

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/command"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -34,13 +34,13 @@ func (s *Session) LimitWait(call *command.Call) {
 	}
 }
 
-// hasMemoryFor reports whether the budget has room for another wait. Waits stop at half of it, so that they do not make
-// the budget disconnect anyone.
+// hasMemoryFor reports whether the buffer limit has room for another wait. Waits stop at half of it, so that they do not make
+// the buffer limiter disconnect anyone.
 func (s *Session) hasMemoryFor(call *command.Call) bool {
 	buffers := s.service.cfg.Buffers
 	own := s.WaitMemory()
 	switch {
-	case own <= budget.Allowance:
+	case own <= bufferlimit.Allowance:
 		return true
 	case textSize(call) > usualText:
 		return max(own, buffers.Used()) < buffers.Limit()/2
@@ -157,7 +157,7 @@ func (s *Session) ExpectsResult() bool {
 }
 
 // WaitMemory returns the bytes of unfetched results, and of unusually long texts in open waits. The port must charge them
-// to the budget.
+// to the buffer limit.
 func (s *Session) WaitMemory() int { return int(s.waits.bytes.Load()) }
 
 // finishWait reports and counts a wait that has ended, and returns the reply for its client.

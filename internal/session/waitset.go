@@ -38,7 +38,7 @@ func (w *Wait) Call() *command.Call { return &w.call }
 // usualText is how many bytes of text the backend's limits cover for each open wait.
 const usualText = 256
 
-// memory estimates the bytes that count toward the budget. The backend's limits cover an open wait, unless its texts are
+// memory estimates the bytes that count toward the buffer limit. The backend's limits cover an open wait, unless its texts are
 // longer than usual. They no longer cover one that has ended.
 func (w *Wait) memory() int64 {
 	const structs = 512 // the wait, its request and its reply

@@ -6,7 +6,7 @@ local Admin = {}
 -- MAX_REPORTED is how many holders of a deleted semaphore are reported to the event log.
 local MAX_REPORTED = 500
 
--- may_create reports whether the work budget allows creating the semaphore, or it exists already.
+-- may_create reports whether the work limit allows creating the semaphore, or it exists already.
 local function may_create(request)
   return Sem.exists or Work.allows(Permits.fill_work(request.capacity))
 end

@@ -13,7 +13,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Limits of a call. The work budget does not cover the plain cost of an operation, so these bound it.
+// Limits of a call. The work limit does not cover the plain cost of an operation, so these bound it.
 const (
 	MaxOps       = 400
 	MaxTextBytes = 128 << 10 // the sum of Op.TextBytes, after which no further request is added

@@ -80,7 +80,7 @@ function Capacity.limit(number)
   return Sem.capacity
 end
 
--- prepare makes the result of Capacity.limit the capacity, for a grant. It returns false if the work budget does not
+-- prepare makes the result of Capacity.limit the capacity, for a grant. It returns false if the work limit does not
 -- allow that. If no grant follows, Capacity.settle undoes it.
 function Capacity.prepare(limit)
   if limit == Sem.capacity then

@@ -278,7 +278,7 @@ function Grants.describe(grant)
   }
 end
 
--- expire_due expires the members of Keys.holders or Keys.leases whose score has passed, while the work budget lasts.
+-- expire_due expires the members of Keys.holders or Keys.leases whose score has passed, up to the work limit.
 function Grants.expire_due(key)
   local limit = Work.page_size(Work.RECORD)
   local due = redis.call('ZRANGEBYSCORE', key, '-inf', Util.decimal(Call.now - 1), 'LIMIT', '0', Util.decimal(limit))

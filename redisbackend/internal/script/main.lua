@@ -90,7 +90,7 @@ end
 local function pass_on_permits()
   Capacity.settle()
 
-  -- A backlog of waiters is left to the next call, or it would use up the work budget of the operations.
+  -- A backlog of waiters is left to the next call, or it would reach the work limit of the operations.
   if Sem.queued > 0 and not Work.behind then
     Queue.serve()
   end

@@ -60,7 +60,7 @@ local function check_record(member)
   end
 end
 
--- check_records checks members while the work budget lasts, and reports whether it has checked all of them.
+-- check_records checks members up to the work limit, and reports whether it has checked all of them.
 local function check_records(members)
   Holders.prefetch(members)
   for _, member in ipairs(members) do
@@ -81,7 +81,7 @@ local function sweep_page()
   local count = math.min(RECORDS_PER_STEP, Work.page_size(2 * Work.RECORD))
   local suspects, scan_work, next_cursor = scan(count)
   local finished = check_records(suspects)
-  Work.spend(scan_work) -- only now, so that reading a page cannot use up the budget before its first record
+  Work.spend(scan_work) -- only now, so that reading a page cannot reach the work limit before its first record
   if not finished then
     return false
   end
@@ -96,7 +96,7 @@ local function sweep_page()
   return true
 end
 
--- sweep starts a sweep unless one is in progress, and works on it as far as the work budget allows.
+-- sweep starts a sweep unless one is in progress, and works on it as far as the work limit allows.
 function Repair.sweep()
   Sem.sweep_from = math.max(Sem.sweep_from, 1)
 

@@ -221,7 +221,7 @@ end
 
 -- drop_overdue_absent drops absent waiters whose holders have not returned in time.
 function Waiters.drop_overdue_absent()
-  -- When a server dies, its whole queue is due at once. That is not urgent, so it gets only some of the work budget.
+  -- When a server dies, its whole queue is due at once. That is not urgent, so it gets only a part of the work limit.
   local limit = Work.page_size(Work.RECORD)
   local overdue = redis.call('ZRANGEBYSCORE', Keys.absent, '-inf', Call.now, 'LIMIT', 0, limit)
   drop_absent(overdue)

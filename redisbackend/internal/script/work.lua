@@ -5,7 +5,7 @@
 -- asks for another call. Every step leaves the semaphore consistent, so any server can take the next one.
 --
 -- A server sends hundreds of calls in one round trip, so it admits only a few of them at a time; see admission.go.
--- Any other call gets a budget in proportion to its operations, which is enough for ordinary requests.
+-- Any other call gets a limit in proportion to its operations, which is enough for ordinary requests.
 
 local Work = {
   -- left is how much work the current phase of the call may still do.
@@ -36,29 +36,29 @@ function Work.for_texts(entry)
   return Work.BYTE * (#entry.member + #entry.label + #entry.owner)
 end
 
--- The budgets of the phases of an admitted call. Each phase has its own, so that a backlog of expired leases or
+-- The limits of the phases of an admitted call. Each phase has its own, so that a backlog of expired leases or
 -- of waiters does not keep holders from renewing.
 Work.FOR_UPKEEP = 2000
 Work.FOR_OPERATIONS = 5000
 
--- The budget of each phase of a call that is not admitted.
+-- The limit of each phase of a call that is not admitted.
 local BASE = 150
 local PER_OPERATION = 30
 
-local max_budget -- of a phase of this call
+local max_limit -- of a phase of this call
 
 function Work.begin()
   Work.unfinished = false
   Work.behind = false
-  max_budget = Call.admitted and Util.FOREVER or BASE + PER_OPERATION * #Call.members
+  max_limit = Call.admitted and Util.FOREVER or BASE + PER_OPERATION * #Call.members
 end
 
--- start_phase replaces what is left with a new budget.
-function Work.start_phase(budget)
-  Work.left = budget < max_budget and budget or max_budget
+-- start_phase replaces what is left with a new limit.
+function Work.start_phase(limit)
+  Work.left = limit < max_limit and limit or max_limit
 end
 
--- allows reports whether a step may start. In an admitted call, the last step may exceed the budget, so that no step
+-- allows reports whether a step may start. In an admitted call, the last step may exceed the limit, so that no step
 -- is too large ever to run. The largest one fills a List of 100,000 permits, in about 15 ms.
 function Work.allows(work)
   return Work.left > 0 and (work <= Work.left or Call.admitted)

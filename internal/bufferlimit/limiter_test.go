@@ -1,4 +1,4 @@
-package budget
+package bufferlimit
 
 import (
 	"log/slog"
@@ -9,9 +9,9 @@ import (
 
 const mib = 1 << 20
 
-// fixture is a budget of 10 MiB that records which clients it disconnects.
+// fixture is a limiter of 10 MiB that records which clients it disconnects.
 type fixture struct {
-	*Budget
+	*Limiter
 	t            *testing.T
 	output       strings.Builder
 	disconnected []string
@@ -19,7 +19,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t}
-	f.Budget = New(10*mib, slog.New(slog.NewTextHandler(&f.output, nil)), nil)
+	f.Limiter = New(10*mib, slog.New(slog.NewTextHandler(&f.output, nil)), nil)
 	return f
 }
 
@@ -83,20 +83,20 @@ func TestEvictedClientEvictsNobody(t *testing.T) {
 
 func TestReservationsGetHalfAndDisplaceStalledClients(t *testing.T) {
 	const limit = 1 << 20
-	b := New(limit, slog.New(slog.DiscardHandler), nil)
+	l := New(limit, slog.New(slog.DiscardHandler), nil)
 	evicted := false
-	b.NewAccount("stalled", func() { evicted = true }).Set(limit / 2)
+	l.NewAccount("stalled", func() { evicted = true }).Set(limit / 2)
 
-	if !b.Reserve(1, 0) || !b.Reserve(limit/2-1, 0) || b.Reserve(2, 0) {
-		t.Error("reservations do not get exactly half of the budget")
+	if !l.Reserve(1, 0) || !l.Reserve(limit/2-1, 0) || l.Reserve(2, 0) {
+		t.Error("reservations do not get exactly half of the limit")
 	}
-	b.NewAccount("active", func() {}).Set(limit / 4)
-	if !evicted || b.Used() != limit/2+limit/4 {
-		t.Errorf("%d bytes are used, want the stalled client evicted", b.Used())
+	l.NewAccount("active", func() {}).Set(limit / 4)
+	if !evicted || l.Used() != limit/2+limit/4 {
+		t.Errorf("%d bytes are used, want the stalled client evicted", l.Used())
 	}
 
-	b.Release(limit / 2)
-	if !b.Reserve(2*limit, 0) {
+	l.Release(limit / 2)
+	if !l.Reserve(2*limit, 0) {
 		t.Error("a lone reservation was refused")
 	}
 }
