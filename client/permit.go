@@ -136,7 +136,7 @@ func (p *Permit) Release() error { return p.end(p.state.release) }
 // handler, whose caller should not wait for the release. [Client.Close] waits up to a second for such releases.
 //
 // The release is sent before any later request of this client, unless the connection is down or congested. If the permit
-// was granted without waiting, the release waits up to 2 ms for such a request, so that the server can flush both at once.
+// was granted without waiting, the release waits up to 2 ms for such a request, so that the server can fsync both at once.
 func (p *Permit) ReleaseAsync() {
 	_ = p.end(func() error {
 		p.state.releaseAsync()

@@ -14,7 +14,7 @@ const (
 	releaseTimeout = 10 * time.Second
 
 	// releaseDelay is how long Permit.ReleaseAsync may hold back a release. If the caller's next acquire follows in that
-	// time, the server flushes both at once. Otherwise that acquire would first wait for the flush of the release.
+	// time, the server fsyncs both at once. Otherwise that acquire would first wait for the fsync of the release.
 	releaseDelay = 2 * time.Millisecond
 )
 

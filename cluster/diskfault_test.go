@@ -68,7 +68,7 @@ func doAsync(n *Node, r semaphore.Request) <-chan semaphore.Reply {
 	return reply
 }
 
-func TestCommitIsInvisibleUntilLeaderFlushes(t *testing.T) {
+func TestCommitIsInvisibleUntilLeaderFsyncs(t *testing.T) {
 	leader, disk, followers := onFaultyDisks(t, 3)
 	do(t, leader, semaphore.Create{Key: "k", Capacity: 2})
 	disk.gate.Lock()
@@ -79,13 +79,13 @@ func TestCommitIsInvisibleUntilLeaderFlushes(t *testing.T) {
 	for _, n := range followers {
 		testutil.Until(t, "contacted again", func() bool { return n.raft.LastContact().After(committed.Add(5 * commitTimeout)) })
 		if got := n.raft.CommitIndex(); got > before {
-			t.Errorf("a follower has commit index %d, but the leader has flushed %d", got, before)
+			t.Errorf("a follower has commit index %d, but the leader has fsynced %d", got, before)
 		}
 	}
 	for i, reply := range replies {
 		select {
 		case r := <-reply:
-			t.Errorf("client %d was answered %+v before the leader had flushed its request", i, r)
+			t.Errorf("client %d was answered %+v before the leader had fsynced its request", i, r)
 		default:
 		}
 	}
@@ -97,7 +97,7 @@ func TestCommitIsInvisibleUntilLeaderFlushes(t *testing.T) {
 	}
 }
 
-func TestOnlyMemberAnswersAfterFlush(t *testing.T) {
+func TestOnlyMemberAnswersAfterFsync(t *testing.T) {
 	leader, disk, _ := onFaultyDisks(t, 1)
 	do(t, leader, semaphore.Create{Key: "k", Capacity: 1})
 	disk.gate.Lock()
@@ -106,7 +106,7 @@ func TestOnlyMemberAnswersAfterFlush(t *testing.T) {
 	testutil.Until(t, "committed in Raft", func() bool { return leader.raft.AppliedIndex() > before })
 	select {
 	case r := <-reply:
-		t.Errorf("answered %+v before the request was flushed", r)
+		t.Errorf("answered %+v before the request was fsynced", r)
 	default:
 	}
 	disk.gate.Unlock()
@@ -124,7 +124,7 @@ func waitForLeader(t *testing.T, nodes []*Node, poll func()) {
 	})
 }
 
-func TestLeaderStepsDownWhenFlushFails(t *testing.T) {
+func TestLeaderStepsDownWhenFsyncFails(t *testing.T) {
 	leader, disk, followers := onFaultyDisks(t, 3)
 	do(t, leader, semaphore.Create{Key: "k", Capacity: 2})
 	disk.setFull(true)
@@ -140,7 +140,7 @@ func TestLeaderStepsDownWhenFlushFails(t *testing.T) {
 	}
 }
 
-func TestTermChangeWaitsForFlush(t *testing.T) {
+func TestTermChangeWaitsForFsync(t *testing.T) {
 	leader, disk, followers := onFaultyDisks(t, 3)
 	do(t, leader, semaphore.Create{Key: "k", Capacity: 2})
 	term := leader.raft.CurrentTerm()
@@ -154,7 +154,7 @@ func TestTermChangeWaitsForFlush(t *testing.T) {
 		leader.raft.LeadershipTransfer() // repeated, because it can time out on a slow machine
 	})
 	if got, err := leader.store.Stable.GetUint64([]byte("CurrentTerm")); got != term || err != nil {
-		t.Errorf("term %d, %v, want %d until the log is flushed", got, err, term)
+		t.Errorf("term %d, %v, want %d until the log is fsynced", got, err, term)
 	}
 	disk.gate.Unlock()
 	if r := <-reply; r.Err != nil || r.Value == nil {
@@ -182,7 +182,7 @@ func TestNoSnapshotAfterDiscardedEntry(t *testing.T) {
 	}
 	m.ApplyBatch([]*raft.Log{open(1)})
 	if _, err := m.Snapshot(); err != nil {
-		t.Errorf("got %v, want a snapshot of what was flushed", err)
+		t.Errorf("got %v, want a snapshot of what was fsynced", err)
 	}
 	m.ApplyBatch([]*raft.Log{open(2)})
 	if _, err := m.Snapshot(); err == nil {

@@ -179,7 +179,7 @@ func (n *Node) startRaft(trans raft.Transport) (err error) {
 	n.proposer.raft = n.raft
 	n.store.LimitApplyQueue(n.raft)
 
-	// Parallel writes let a leader replicate an entry while it flushes it. A standalone node would gain nothing.
+	// Parallel writes let a leader replicate an entry while it fsyncs it. A standalone node would gain nothing.
 	if n.network != nil {
 		n.store.StartParallelWrites(n.raft)
 	}

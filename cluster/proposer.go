@@ -239,7 +239,7 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 		switch {
 		case result.stale: // committed in a later term, and so without effect
 			err = raft.ErrNotLeader
-		case err == nil && !applied: // the node closed before the entry was flushed
+		case err == nil && !applied: // the node closed before the entry was fsynced
 			err = raft.ErrRaftShutdown
 		}
 

@@ -46,7 +46,7 @@ func (n *Node) adjustElectionTimeout(ctx context.Context) {
 			// were full, only a new leader's write would show that they have space again.
 			timeout *= failingDiskTimeoutFactor
 		case term > termWithLeader+1:
-			// An election takes about ten flushes in a row. If all disks are slow, each one would time out just before
+			// An election takes about ten fsyncs in a row. If all disks are slow, each one would time out just before
 			// it succeeds, so back off. A partition does not get here, because a failed pre-vote starts no term.
 			failedElections := term - termWithLeader - 1
 			timeout <<= min(failedElections, maxElectionDoublings)

@@ -45,8 +45,8 @@ func (n *Node) Close() error {
 	resolved := func() bool { return n.proposer.futures.Load() == 0 }
 	drain(resolved)
 
-	// Raft's shutdown and a running snapshot can block on an RPC to a dead peer, or on a flush that keeps failing.
-	// Close the network and stop the flush retries before waiting for them.
+	// Raft's shutdown and a running snapshot can block on an RPC to a dead peer, or on an fsync that keeps failing.
+	// Close the network and stop the fsync retries before waiting for them.
 	shutdown := n.raft.Shutdown()
 	networkErr := n.closeNetwork()
 	n.store.StopParallelWrites()

@@ -246,7 +246,7 @@ func (b *simCluster) stop() {
 	}
 }
 
-// power is closed at a power cut. The disk then loses unflushed writes, and the node sends nothing more.
+// power is closed at a power cut. The disk then loses unsynced writes, and the node sends nothing more.
 type power chan struct{}
 
 func (p power) failed() bool {
@@ -258,7 +258,7 @@ func (p power) failed() bool {
 	}
 }
 
-// slowDisk flushes after a random delay. It is not safe for concurrent writes.
+// slowDisk fsyncs after a random delay. It is not safe for concurrent writes.
 type slowDisk struct {
 	*raft.InmemStore
 	power power
@@ -267,14 +267,14 @@ type slowDisk struct {
 
 // StoreLogs implements raft.LogStore.
 func (d slowDisk) StoreLogs(entries []*raft.Log) error {
-	flush := time.Duration(d.r.Int64N(int64(10 * time.Millisecond)))
+	fsync := time.Duration(d.r.Int64N(int64(10 * time.Millisecond)))
 	if d.r.IntN(10) == 0 {
-		flush *= 50
+		fsync *= 50
 	}
 	select {
 	case <-d.power:
 		return errors.New("no power")
-	case <-time.After(flush):
+	case <-time.After(fsync):
 		return d.InmemStore.StoreLogs(entries)
 	}
 }

@@ -43,7 +43,7 @@ type stateMachine struct {
 	mu         sync.Mutex // held while Raft's goroutine uses state, by LocalReader, and by Node.Backup
 	state      *fsm.State
 	lastClock  clockReading // the state's clock, and when this node applied the entry that set it
-	incomplete bool         // entries were skipped because the node closed before they were flushed
+	incomplete bool         // entries were skipped because the node closed before they were fsynced
 
 	tokensAhead bool // the tokens were far ahead of the clock after the last entry
 
@@ -106,8 +106,8 @@ func hasBacklog(state *fsm.State) bool {
 // ApplyBatch implements raft.BatchingFSM, which also receives configuration changes.
 func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	results := make([]any, len(logs))
-	flushed := m.beforeApply(logs[len(logs)-1].Index)
-	if !flushed {
+	fsynced := m.beforeApply(logs[len(logs)-1].Index)
+	if !fsynced {
 		m.incomplete = true
 		return results
 	}
@@ -229,7 +229,7 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	defer m.mu.Unlock()
 
 	if m.incomplete {
-		return nil, errors.New("the state lacks entries that were not flushed")
+		return nil, errors.New("the state lacks entries that were not fsynced")
 	}
 
 	// The log counts until the snapshot is on disk, so that compactLog retries one that fails.

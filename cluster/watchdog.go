@@ -160,7 +160,7 @@ func (w *watchdog) cause() error {
 //
 // Raft.LeadershipTransfer would send the same message. But it needs Raft's main goroutine, which may be the one that
 // hangs, and an earlier transfer may be what is stuck. The message is always safe, because it causes nothing but an
-// election. This node takes no part in that until its log is flushed (storage/parallellog.go).
+// election. This node takes no part in that until its log is fsynced (storage/parallellog.go).
 func (w *watchdog) tryHandOver(ctx context.Context) {
 	n := w.node
 	cause := w.cause()

@@ -85,7 +85,7 @@ func (c *stallCluster) wantNoExit() {
 func TestStalledLeaderHandsOverAndExits(t *testing.T) {
 	t.Parallel()
 	for name, stall := range map[string]func(*stallCluster) (resume func()){
-		"background flush": func(c *stallCluster) func() {
+		"background fsync": func(c *stallCluster) func() {
 			resume := c.hang(c.leader)
 			doAsync(c.leader, forHolder("a", 0))
 			return resume

@@ -16,12 +16,12 @@ typedef Node {
   /* On disk. An entry is identified by its index and term, so the log holds only terms. log[0] is 0. */
   byte term;
   byte log[ENTRIES + 1];
-  byte flushed; /* only this much of the log survives a crash */
+  byte fsynced; /* only this much of the log survives a crash */
 
   /* In memory. */
-  bool command[ENTRIES + 1]; /* whether an entry that is not flushed is a command */
+  bool command[ENTRIES + 1]; /* whether an entry that is not fsynced is a command */
   byte last;                 /* Raft's last index */
-  byte pending;              /* len(parallelLog.pending): the last entries, which wait for their flush */
+  byte pending;              /* len(parallelLog.pending): the last entries, which wait for their fsync */
   byte commit;               /* Raft's commit index */
   bool leader;
 }
@@ -35,13 +35,13 @@ byte i; /* the index of all loops; 0 between steps, so that it adds no states */
 #define nextNode     ((_pid + 1) % 3)
 #define otherNode    ((_pid + 2) % 3)
 #define lastTerm(n)  n.log[n.last]
-#define settled(n)   (n.last - n.pending) /* the last index for which waitFlushed returns */
+#define settled(n)   (n.last - n.pending) /* the last index for which waitFsynced returns */
 
 /* The assertions. */
 bool durable = true;       /* a visible entry is on a majority of disks, and stays there */
 bool promises_kept = true; /* a node votes and acknowledges only with entries that are on its disk */
 
-#define onDisk(n, index) (node[n].flushed >= index && node[n].log[index] == visible[index] -> 1 : 0)
+#define onDisk(n, index) (node[n].fsynced >= index && node[n].log[index] == visible[index] -> 1 : 0)
 
 inline checkDurable() {
   for (i : 1 .. ENTRIES) {
@@ -86,7 +86,7 @@ inline truncate(n, index) {
      n.last--
   :: else -> break
   od;
-  n.flushed = min(n.flushed, index)
+  n.fsynced = min(n.fsynced, index)
 }
 
 /* parallelLog.StoreLogs, when enqueue has queued the entry. */
@@ -95,15 +95,15 @@ inline storeInBackground(isCommand) {
   self.log[self.last] = self.term;
   self.command[self.last] = isCommand;
   self.pending++;
-  printf("node %d appends entry %d, and has not flushed it\n", _pid, self.last)
+  printf("node %d appends entry %d, and has not fsynced it\n", _pid, self.last)
 }
 
 /* parallelLog.StoreLogs otherwise. The caller has waited until nothing is pending. */
-inline storeAndFlush(id, entry) {
+inline storeAndFsync(id, entry) {
   node[id].last++;
   node[id].log[node[id].last] = entry;
-  node[id].flushed = node[id].last;
-  printf("node %d stores and flushes entry %d\n", id, node[id].last)
+  node[id].fsynced = node[id].last;
+  printf("node %d stores and fsyncs entry %d\n", id, node[id].last)
 }
 
 /* Raft's electSelf and requestVote. One vote besides its own makes a node the leader. */
@@ -119,7 +119,7 @@ inline elect(voter) {
     node[voter].term = elections;
     node[voter].leader = false;
 
-    promises_kept = self.flushed == self.last && node[voter].flushed == node[voter].last;
+    promises_kept = self.fsynced == self.last && node[voter].fsynced == node[voter].last;
     assert(promises_kept)
   }
 }
@@ -138,7 +138,7 @@ inline replicate(to, index) {
     if
     :: peer.log[index] != self.log[index] ->
        truncate(peer, index - 1);
-       storeAndFlush(to, self.log[index])
+       storeAndFsync(to, self.log[index])
     :: else
     fi;
     if
@@ -148,12 +148,12 @@ inline replicate(to, index) {
     :: else
     fi;
 
-    promises_kept = peer.flushed >= index;
+    promises_kept = peer.fsynced >= index;
     assert(promises_kept);
     checkDurable()
   }
 
-  /* Raft counts the leader as the second copy, whether or not it has flushed the entry. */
+  /* Raft counts the leader as the second copy, whether or not it has fsynced the entry. */
   if
   :: self.log[index] == self.term && index > self.commit ->
      self.commit = index;
@@ -186,21 +186,21 @@ end:
 #ifdef WITHOUT_RULE_3
   :: d_step { self.leader && self.last < ENTRIES -> storeInBackground(false) }
 #else
-  :: d_step { self.leader && self.last < ENTRIES && self.pending == 0 -> storeAndFlush(_pid, self.term) }
+  :: d_step { self.leader && self.last < ENTRIES && self.pending == 0 -> storeAndFsync(_pid, self.term) }
 #endif
 
-  /* flushLoop writes an entry. A failed attempt changes nothing, because the entry stays pending (rule 4). */
+  /* fsyncLoop writes an entry. A failed attempt changes nothing, because the entry stays pending (rule 4). */
   :: d_step {
        self.pending > 0 ->
        self.pending--;
-       self.flushed++;
-       printf("node %d flushes entry %d\n", _pid, self.flushed);
-       self.command[self.flushed] = false
+       self.fsynced++;
+       printf("node %d fsyncs entry %d\n", _pid, self.fsynced);
+       self.command[self.fsynced] = false
      }
 #ifdef WITHOUT_RULE_4
   :: d_step {
        self.pending > 0 ->
-       printf("node %d fails to flush, and drops its pending entries\n", _pid);
+       printf("node %d fails to fsync, and drops its pending entries\n", _pid);
        self.pending = 0
      }
 #endif
@@ -221,7 +221,7 @@ end:
        checkDurable()
      }
 
-  /* The leader steps down, after a failed flush or without a quorum. Its entries stay pending. */
+  /* The leader steps down, after a failed fsync or without a quorum. Its entries stay pending. */
   :: d_step {
        self.leader ->
        printf("node %d steps down\n", _pid);
@@ -231,7 +231,7 @@ end:
   /* The node crashes and restarts. parallelLog.stop, which discards the pending entries, ends in the same way. */
   :: d_step {
        printf("node %d crashes\n", _pid);
-       truncate(self, self.flushed);
+       truncate(self, self.fsynced);
        self.pending = 0;
        self.commit = 0;
        self.leader = false

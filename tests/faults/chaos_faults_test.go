@@ -123,7 +123,7 @@ func slowLeaderDisk(r *runner) (string, []int) {
 	n.Disk.Slow(300 * time.Millisecond)
 	r.sustainFault()
 	n.Disk.Heal()
-	return fmt.Sprintf("delayed the flushes of leader %d by 300 ms", n.Number), nil
+	return fmt.Sprintf("delayed the fsyncs of leader %d by 300 ms", n.Number), nil
 }
 
 func transfer(r *runner) (string, []int) {

@@ -108,7 +108,7 @@ func TestLeaderGrantsAfterAnInterruptedTransfer(t *testing.T) {
 	target := cluster.Without(leader)[0]
 	c := leader.Dial()
 
-	// The target gets 32 entries per flush, so it needs about eight seconds to catch up.
+	// The target gets 32 entries per fsync, so it needs about eight seconds to catch up.
 	target.Kill()
 	for i := range 1200 {
 		c.Acquire("pool", "CAPACITY", 10_000, "HOLDER", fmt.Sprint("h", i))

@@ -12,45 +12,45 @@ import (
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-// The failed flush ends the leadership, and the next election cannot write its term.
+// The failed fsync ends the leadership, and the next election cannot write its term.
 func TestStableStoreErrorExitsWithoutStackTrace(t *testing.T) {
 	t.Parallel()
 	n := testserver.Start(t)
 	n.BreakDisk()
 	n.Dial().MustSend("SEM.CREATE", "pool", 1)
-	n.AwaitFailure("cannot flush to disk", "cannot write CurrentTerm to raft.db")
+	n.AwaitFailure("cannot fsync", "cannot write CurrentTerm to raft.db")
 }
 
-// A file survives a power cut only if every directory on its path has been flushed.
-func TestDirectoriesAreFlushed(t *testing.T) {
+// A file survives a power cut only if every directory on its path has been fsynced.
+func TestDirectoriesAreFsynced(t *testing.T) {
 	t.Parallel()
 	n := testserver.Config{DiskFaults: true}.New(t)
 	root := n.DataDir
 	n.DataDir = filepath.Join(root, "new", "data")
-	wantFlushed := func(when string, patterns ...string) {
+	wantFsynced := func(when string, patterns ...string) {
 		t.Helper()
-		flushed := n.Disk.TakeFlushed()
+		fsynced := n.Disk.TakeFsynced()
 		for _, pattern := range patterns {
 			matches := func(path string) bool {
 				matched, _ := filepath.Match(filepath.Join(root, pattern), path)
 				return matched
 			}
-			if !slices.ContainsFunc(flushed, matches) {
-				t.Errorf("%s did not flush %q, only %q", when, pattern, flushed)
+			if !slices.ContainsFunc(fsynced, matches) {
+				t.Errorf("%s did not fsync %q, only %q", when, pattern, fsynced)
 			}
 		}
 	}
 
 	n.Start()
-	wantFlushed("the first start", ".", "new", "new/data", "new/data/wal")
+	wantFsynced("the first start", ".", "new", "new/data", "new/data/wal")
 
 	n.Dial().MustDo("SEM.NODE", "SNAPSHOT")
-	wantFlushed("a snapshot", "new/data/snapshots", "new/data/snapshots/*.tmp", "new/data/snapshots/*.tmp/state.bin")
+	wantFsynced("a snapshot", "new/data/snapshots", "new/data/snapshots/*.tmp", "new/data/snapshots/*.tmp/state.bin")
 
-	// A killed process may have changed any of these without a flush.
+	// A killed process may have changed any of these without an fsync.
 	n.Kill()
 	n.Start()
-	wantFlushed("a restart", "new/data", "new/data/snapshots", "new/data/wal", "new/data/wal/wal-meta.db", "new/data/wal/*.wal")
+	wantFsynced("a restart", "new/data", "new/data/snapshots", "new/data/wal", "new/data/wal/wal-meta.db", "new/data/wal/*.wal")
 }
 
 func TestFailedSnapshotLeavesNoFiles(t *testing.T) {

@@ -92,10 +92,10 @@ func TestHangingSnapshotStopsNoRequests(t *testing.T) {
 	t.Parallel()
 	n := startWithDiskFaults(t, 1).Nodes[0]
 	n.Disk.HangFiles("snapshots")
-	n.Disk.TakeFlushed()
+	n.Disk.TakeFsynced()
 	n.Dial().MustSend("SEM.NODE", "SNAPSHOT")
-	testutil.Until(t, "flushing a snapshot", func() bool {
-		return strings.Contains(strings.Join(n.Disk.TakeFlushed(), " "), "snapshots")
+	testutil.Until(t, "fsyncing a snapshot", func() bool {
+		return strings.Contains(strings.Join(n.Disk.TakeFsynced(), " "), "snapshots")
 	})
 
 	n.Dial().Acquire("lock", "CAPACITY", 1, "HOLDER", "a")

@@ -28,7 +28,7 @@ func startCluster(t testing.TB, size int, flags ...string) *testserver.Cluster {
 	return cfg.StartCluster(t, size)
 }
 
-// startWithDiskFaults is like startCluster, but the disks can hang too. That makes each flush a little slower.
+// startWithDiskFaults is like startCluster, but the disks can hang too. That makes each fsync a little slower.
 func startWithDiskFaults(t testing.TB, size int) *testserver.Cluster {
 	t.Helper()
 	cfg := testserver.Config{NetworkFaults: true, DiskFaults: true, NoRace: os.Getenv(envRace) == ""}

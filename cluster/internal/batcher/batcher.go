@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// maxInFlight limits a leader's entries in flight, and a follower's batches. With two, one is flushed while
+	// maxInFlight limits a leader's entries in flight, and a follower's batches. With two, one is fsynced while
 	// the other is applied. More would only make batches smaller.
 	maxInFlight = 2
 	// fullBatch is the number of pending requests that justifies a second entry in flight. A smaller number waits
@@ -178,7 +178,7 @@ func (b *Batcher) take(urgent bool) (next Outgoing, due bool) {
 func (b *Batcher) cut(now time.Duration) *Batch {
 	limit := maxBatchWeight
 	if b.inFlight() == 0 && b.queue.requests >= 2*fullBatch {
-		// Make two entries, so that one is flushed while the other is applied.
+		// Make two entries, so that one is fsynced while the other is applied.
 		limit = min(limit, b.queue.weight/2)
 	}
 	return b.queue.cut(limit, now)

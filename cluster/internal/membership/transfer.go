@@ -132,7 +132,7 @@ func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Serv
 		return raft.Server{}, err
 	}
 
-	// A new leader's first commit takes up to four flushes in a row. All nodes write the same entries at about the same
+	// A new leader's first commit takes up to four fsyncs in a row. All nodes write the same entries at about the same
 	// time. So if they share storage that is slow or hangs, none of them passes this test.
 	hasFastDisk := func(node nodeInfo) bool { return !node.Writes.DiskFailing && node.Writes.DiskLatency < stall/4 }
 

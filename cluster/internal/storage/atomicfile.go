@@ -9,7 +9,7 @@ import (
 
 const tempSuffix = ".new"
 
-// WriteFileAtomic replaces the file at path and flushes it. After a crash, the file has either its
+// WriteFileAtomic replaces the file at path and fsyncs it. After a crash, the file has either its
 // old or its new content. Calls for the same path must not overlap.
 func WriteFileAtomic(path string, data []byte) error {
 	temp := path + tempSuffix
@@ -47,7 +47,7 @@ func mkdirAll(dir string) error {
 	return syncDir(parent)
 }
 
-// syncFile flushes a file that this process has not written.
+// syncFile fsyncs a file that this process has not written.
 func syncFile(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -70,7 +70,7 @@ type syncCloser interface {
 	Close() error
 }
 
-// syncAndClose flushes a file, and closes it even if the flush fails.
+// syncAndClose fsyncs a file, and closes it even if the fsync fails.
 func syncAndClose(f syncCloser) error {
 	syncErr := f.Sync()
 	return errors.Join(syncErr, f.Close())

@@ -9,16 +9,16 @@
 // The lower bound is an index that the log is known to have reached. It shows at the next start whether the log has
 // lost its end (lowerbound.go).
 //
-// The log uses raft-wal, which flushes once per write, where raft-boltdb flushes twice. Raft reaches it through these
+// The log uses raft-wal, which fsyncs once per write, where raft-boltdb fsyncs twice. Raft reaches it through these
 // layers, from top to bottom:
 //
 //	logStore       rejects writes on a full disk, keeps the lower bound valid, limits the apply queue
 //	boundaryLog    supplies the term of the snapshot's last entry, which the log may lack
 //	logCache       serves recent entries from memory
-//	parallelLog    lets a leader replicate entries while it flushes them
+//	parallelLog    lets a leader replicate entries while it fsyncs them
 //	trackedLog     reports failed and stalled writes
 //	wal            raft-wal on preallocated segment files
 //
-// Raft assumes that a node never forgets what it has flushed. Open therefore repairs what a crash or a
+// Raft assumes that a node never forgets what it has fsynced. Open therefore repairs what a crash or a
 // power cut can leave behind, and refuses everything else. integrity.go explains the difference.
 package storage

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flushData flushes the data of f, but skips metadata such as the modification time.
-func flushData(f *os.File) error {
+// fdatasync fsyncs the data of f, but skips metadata such as the modification time.
+func fdatasync(f *os.File) error {
 	for {
 		err := syscall.Fdatasync(int(f.Fd()))
 		if !errors.Is(err, syscall.EINTR) {

@@ -4,8 +4,8 @@ package storage
 
 import "os"
 
-// flushData flushes f.
-func flushData(f *os.File) error { return f.Sync() }
+// fdatasync fsyncs f.
+func fdatasync(f *os.File) error { return f.Sync() }
 
 // dataEnd returns an offset after which f contains only zeros.
 func dataEnd(_ *os.File, size int64) int64 { return size }

@@ -118,7 +118,7 @@ func NewIdentityStore(dir string, id Identity) *IdentityStore {
 // Get returns the identity that was last written. It never waits for the disk.
 func (s *IdentityStore) Get() Identity { return *s.current.Load() }
 
-// Update calls change on a copy of the identity and flushes the result to disk. It writes nothing if
+// Update calls change on a copy of the identity and fsyncs the result. It writes nothing if
 // change fails or changes nothing. Calls are serialized. To modify Founder, replace the pointer.
 func (s *IdentityStore) Update(change func(*Identity) error) error {
 	s.mu.Lock()
@@ -160,7 +160,7 @@ func loadIdentity(opts Options) (*IdentityStore, error) {
 	if id.ID == "" {
 		// An identity without a stable store counts as damage, so the stable store must be durable first.
 		if err := syncDir(opts.Dir); err != nil {
-			return nil, fmt.Errorf("flush data directory: %w", err)
+			return nil, fmt.Errorf("fsync data directory: %w", err)
 		}
 		id = Identity{Format: formatVersion, ID: NewID(), LogSalt: NewID()}
 		if err := WriteIdentity(opts.Dir, id); err != nil {

@@ -8,7 +8,7 @@ package storage
 // last batch may be on disk, mixed with remains of earlier failed writes. So a valid entry after a broken one does
 // not prove damage.
 //
-// A complete later batch does, because raft-wal starts a write only after it has flushed the previous one. The rule
+// A complete later batch does, because raft-wal starts a write only after it has fsynced the previous one. The rule
 // is: a broken batch is damage if a complete batch with higher indexes follows it. Entries that Raft has deleted
 // cannot trigger this rule by mistake, because raft-wal closes their segment and continues in a new one.
 //
@@ -149,7 +149,7 @@ func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan,
 	s.tornBytes = len(rest)
 
 	// The scan has stopped before entry s.next. That is the normal end of the log or a torn write, unless the entry
-	// was once flushed. Each of these proves that it was: the segment list has the entry or an index for the segment,
+	// was once fsynced. Each of these proves that it was: the segment list has the entry or an index for the segment,
 	// compaction has moved the start of the log up to the entry or past it, or a later batch is complete.
 	listed := info.MaxIndex >= s.next || info.IndexStart > 0
 	compactedPastScan := info.MinIndex > info.BaseIndex && info.MinIndex >= s.next

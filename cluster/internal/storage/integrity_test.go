@@ -110,17 +110,17 @@ func TestCorruptNewestSnapshot(t *testing.T) {
 
 func TestOpenAcceptsEveryTornWrite(t *testing.T) {
 	t.Parallel()
-	for _, flushed := range []uint64{0, 5} {
+	for _, fsynced := range []uint64{0, 5} {
 		for _, oldWrites := range []bool{false, true} {
-			t.Run(fmt.Sprintf("flushed=%d/oldWrites=%v", flushed, oldWrites), func(t *testing.T) {
+			t.Run(fmt.Sprintf("fsynced=%d/oldWrites=%v", fsynced, oldWrites), func(t *testing.T) {
 				t.Parallel()
 				s := newStore(t)
-				write(t, s, 2, 1, flushed)
-				s.BeforeApply(flushed)
+				write(t, s, 2, 1, fsynced)
+				s.BeforeApply(fsynced)
 				start := len(usedBytes(t, s.dir, 0))
 				segmentAfter := func(term, count uint64) []byte {
 					other := open(t, crashCopy(t, s))
-					must(t, other.Log.StoreLogs(entries(term, flushed+1, flushed+count)))
+					must(t, other.Log.StoreLogs(entries(term, fsynced+1, fsynced+count)))
 					return usedBytes(t, other.dir, 0)
 				}
 				before := readFile(t, segmentPath(t, s.dir, 0))
@@ -141,9 +141,9 @@ func TestOpenAcceptsEveryTornWrite(t *testing.T) {
 					}
 					dir := crashCopy(t, s)
 					overwrite(t, segmentPath(t, dir, 0), 0, disk)
-					want := entries(2, 1, flushed)
+					want := entries(2, 1, fsynced)
 					if lost == 0 {
-						want = append(want, entries(4, flushed+1, flushed+14)...)
+						want = append(want, entries(4, fsynced+1, fsynced+14)...)
 					}
 					wantUsable(t, dir, want)
 				}

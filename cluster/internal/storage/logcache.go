@@ -12,7 +12,7 @@ const (
 	maxCachedEntries = 64
 	maxCachedBytes   = 8 << 20
 	// minCachedEntries applies even above maxCachedBytes. It exceeds the entries that a leader has in flight, which
-	// replication must find without waiting for their flush.
+	// replication must find without waiting for their fsync.
 	minCachedEntries = 4
 )
 

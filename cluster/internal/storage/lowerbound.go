@@ -16,7 +16,7 @@ const (
 // lowerBound records in the stable store an index that the log or a snapshot is known to reach. If both end before
 // that index at the next start, the node has lost data.
 //
-// Only an entry that is flushed on this node and committed may become the bound. An uncommitted entry would cause a
+// Only an entry that is fsynced on this node and committed may become the bound. An uncommitted entry would cause a
 // false alarm, because a follower may have to delete it.
 type lowerBound struct {
 	write func(index uint64) error // stores the bound durably

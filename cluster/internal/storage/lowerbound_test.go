@@ -31,7 +31,7 @@ func TestLowerBoundRevealsLostEnd(t *testing.T) {
 	}
 }
 
-func TestLowerBoundExcludesUnflushedEntries(t *testing.T) {
+func TestLowerBoundExcludesUnsyncedEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := newLeader(t, Options{})
 		write(t, s, 2, 1, 2)

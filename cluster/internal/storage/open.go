@@ -166,8 +166,8 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	if err != nil {
 		return withRepairAdvice(s.dir, err)
 	}
-	if err := s.flushInherited(); err != nil {
-		return fmt.Errorf("flush data directory: %w", err)
+	if err := s.fsyncInherited(); err != nil {
+		return fmt.Errorf("fsync data directory: %w", err)
 	}
 	if scan.tail.tornBytes > 0 && opts.Logger != nil {
 		opts.Logger.Warn("discarding an incomplete write at the end of the log; this is normal after a power cut",
@@ -221,12 +221,12 @@ func (s *Store) verify(stable raft.StableStore, list *segmentList, snapshot raft
 	return scan, scan.checkAgainst(snapshot, term, bound)
 }
 
-// flushInherited flushes what a killed process may have left only in the page cache. That must precede every change
+// fsyncInherited fsyncs what a killed process may have left only in the page cache. That must precede every change
 // that relies on it. For example, cleanUp deletes a log because a snapshot covers it, and a power cut must not undo the
 // renaming of that snapshot afterwards.
 //
-// The stable store is flushed when it opens, and the last segment by repairTail.
-func (s *Store) flushInherited() error {
+// The stable store is fsynced when it opens, and the last segment by repairTail.
+func (s *Store) fsyncInherited() error {
 	if err := syncFile(filepath.Join(s.dir, walDir, metadb.FileName)); err != nil {
 		return err
 	}

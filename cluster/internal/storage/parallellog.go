@@ -1,24 +1,24 @@
 package storage
 
-// Parallel log write (Raft thesis 10.2.1): the leader flushes an entry while it replicates it, which
-// halves the median latency. hashicorp/raft flushes first and sends afterwards, so parallelLog returns
-// from the leader's StoreLogs at once and flushes in the background.
+// Parallel log write (Raft thesis 10.2.1): the leader fsyncs an entry while it replicates it, which
+// halves the median latency. hashicorp/raft fsyncs first and sends afterwards, so parallelLog returns
+// from the leader's StoreLogs at once and fsyncs in the background.
 //
-// Unlike in the thesis, Raft then counts the leader towards the quorum before the flush, and its commit
+// Unlike in the thesis, Raft then counts the leader towards the quorum before the fsync, and its commit
 // index can run ahead of what a majority has on disk. Four rules make that safe:
 //
-//  1. A commit is not visible before the leader's flush. The state machine waits for the flush
+//  1. A commit is not visible before the leader's fsync. The state machine waits for the fsync
 //     (Store.BeforeApply), and the commit index sent to followers stops short of the first pending
 //     entry (Store.LimitCommit). Every applied entry is therefore on a majority of disks.
 //  2. The term changes only when nothing is pending (stableStore). A leader neither votes for another
-//     node nor acknowledges entries in its own term, so it does both only with a flushed log.
-//  3. Only commands are flushed in the background. Configurations, no-ops and barriers are flushed
+//     node nor acknowledges entries in its own term, so it does both only with a fsynced log.
+//  3. Only commands are fsynced in the background. Configurations, no-ops and barriers are fsynced
 //     synchronously, after all pending entries.
-//  4. After a failed flush, the log rejects new entries and the leader steps down. Pending entries are
-//     retried until they are flushed, because Raft believes that it has them.
+//  4. After a failed fsync, the log rejects new entries and the leader steps down. Pending entries are
+//     retried until they are fsynced, because Raft believes that it has them.
 //
-// A leader that crashes before its flush restarts without the entry. No client or follower saw the
-// entry committed, so the next leader may keep or discard it. A crash after the flush is plain Raft.
+// A leader that crashes before its fsync restarts without the entry. No client or follower saw the
+// entry committed, so the next leader may keep or discard it. A crash after the fsync is plain Raft.
 //
 // models/parallellog.pml checks this argument, and shows what goes wrong without each rule. Change it with the rules.
 //
@@ -46,7 +46,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-const flushRetryInterval = 100 * time.Millisecond
+const fsyncRetryInterval = 100 * time.Millisecond
 
 // Raft is the part of *raft.Raft that this package uses.
 type Raft interface {
@@ -55,19 +55,19 @@ type Raft interface {
 	Barrier(timeout time.Duration) raft.Future
 }
 
-// parallelLog is a raft.LogStore that flushes a leader's commands in the background. Reading a
-// pending entry waits for its flush, so replication relies on a cache above.
+// parallelLog is a raft.LogStore that fsyncs a leader's commands in the background. Reading a
+// pending entry waits for its fsync, so replication relies on a cache above.
 type parallelLog struct {
 	raft.LogStore
 
 	mu      sync.Mutex
-	changed sync.Cond // signaled after each attempt to flush
+	changed sync.Cond // signaled after each attempt to fsync
 	raft    Raft      // nil: all writes are synchronous
 
-	// pending are the entries that were accepted but not flushed, in order.
-	// Invariant: exactly one flushLoop runs while there are any, and nothing else appends to LogStore.
+	// pending are the entries that were accepted but not fsynced, in order.
+	// Invariant: exactly one fsyncLoop runs while there are any, and nothing else appends to LogStore.
 	pending   []*raft.Log
-	flushErr  error  // result of the last attempt to flush pending
+	fsyncErr  error  // result of the last attempt to fsync pending
 	firstLost uint64 // first entry that stop had to discard, or 0
 }
 
@@ -83,7 +83,7 @@ func (l *parallelLog) setRaft(r Raft) {
 	l.raft = r
 }
 
-// stop waits for pending entries. If their flush fails, it discards them.
+// stop waits for pending entries. If their fsync fails, it discards them.
 func (l *parallelLog) stop() {
 	l.setRaft(nil)
 	l.drain()
@@ -111,17 +111,17 @@ func (l *parallelLog) enqueue(entries []*raft.Log) (queued bool, err error) {
 
 	leading := l.raft != nil && l.raft.State() == raft.Leader
 	if !leading || !onlyCommands(entries) { // rule 3
-		for len(l.pending) > 0 && l.flushErr == nil {
+		for len(l.pending) > 0 && l.fsyncErr == nil {
 			l.changed.Wait()
 		}
-		return false, l.flushErr
+		return false, l.fsyncErr
 	}
-	if l.flushErr != nil { // rule 4
-		return false, l.flushErr
+	if l.fsyncErr != nil { // rule 4
+		return false, l.fsyncErr
 	}
 
 	if len(l.pending) == 0 {
-		go l.flushLoop(l.raft)
+		go l.fsyncLoop(l.raft)
 	}
 	l.pending = append(l.pending, entries...)
 	return true, nil
@@ -136,8 +136,8 @@ func onlyCommands(entries []*raft.Log) bool {
 	return true
 }
 
-// flushLoop writes the pending entries until there are none. It releases the lock while it waits.
-func (l *parallelLog) flushLoop(r Raft) {
+// fsyncLoop writes the pending entries until there are none. It releases the lock while it waits.
+func (l *parallelLog) fsyncLoop(r Raft) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(l.pending) > 0 {
@@ -146,7 +146,7 @@ func (l *parallelLog) flushLoop(r Raft) {
 		err := l.LogStore.StoreLogs(batch)
 		l.mu.Lock()
 
-		l.flushErr = err
+		l.fsyncErr = err
 		l.changed.Broadcast()
 		switch {
 		case err == nil:
@@ -156,15 +156,15 @@ func (l *parallelLog) flushLoop(r Raft) {
 			l.pending = nil
 		default: // rule 4
 			l.mu.Unlock()
-			r.Barrier(flushRetryInterval) // enqueue rejects the barrier, so a leader steps down
-			time.Sleep(flushRetryInterval)
+			r.Barrier(fsyncRetryInterval) // enqueue rejects the barrier, so a leader steps down
+			time.Sleep(fsyncRetryInterval)
 			l.mu.Lock()
 		}
 	}
 }
 
-// waitFlushed waits until no entry up to index is pending. It returns false if stop discarded one.
-func (l *parallelLog) waitFlushed(index uint64) bool {
+// waitFsynced waits until no entry up to index is pending. It returns false if stop discarded one.
+func (l *parallelLog) waitFsynced(index uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(l.pending) > 0 && l.pending[0].Index <= index {
@@ -181,10 +181,10 @@ func (l *parallelLog) drain() {
 		last = l.pending[n-1].Index
 	}
 	l.mu.Unlock()
-	l.waitFlushed(last)
+	l.waitFsynced(last)
 }
 
-// limitCommit caps a commit index at the last entry that is flushed (rule 1).
+// limitCommit caps a commit index at the last entry that is fsynced (rule 1).
 func (l *parallelLog) limitCommit(index uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,7 +199,7 @@ func (l *parallelLog) limitCommit(index uint64) uint64 {
 
 // GetLog implements raft.LogStore.
 func (l *parallelLog) GetLog(index uint64, entry *raft.Log) error {
-	l.waitFlushed(index)
+	l.waitFsynced(index)
 	return l.LogStore.GetLog(index, entry)
 }
 
@@ -211,6 +211,6 @@ func (l *parallelLog) LastIndex() (uint64, error) {
 
 // DeleteRange implements raft.LogStore.
 func (l *parallelLog) DeleteRange(from, to uint64) error {
-	l.waitFlushed(to)
+	l.waitFsynced(to)
 	return l.LogStore.DeleteRange(from, to)
 }

@@ -57,10 +57,10 @@ func newLeader(t *testing.T, opts Options) (*Store, *fakeDisk) {
 	return s, disk
 }
 
-func TestOperationsThatWaitForFlush(t *testing.T) {
+func TestOperationsThatWaitForFsync(t *testing.T) {
 	for name, c := range map[string]struct {
 		do      func(*Store) error
-		flushed uint64
+		fsynced uint64
 	}{
 		"apply":         {func(s *Store) error { s.BeforeApply(2); return nil }, 2},
 		"term change":   {func(s *Store) error { return s.Stable.SetUint64([]byte(termKey), 3) }, 2},
@@ -76,11 +76,11 @@ func TestOperationsThatWaitForFlush(t *testing.T) {
 				write(t, s, 2, 1, 2)
 				must(t, s.Log.GetLog(2, new(raft.Log))) // replication does not wait
 				if got := s.LimitCommit(2); got != 0 {
-					t.Errorf("LimitCommit(2) = %d before the flush, want 0", got)
+					t.Errorf("LimitCommit(2) = %d before the fsync, want 0", got)
 				}
 				must(t, c.do(s))
-				if got, _ := disk.LastIndex(); got != c.flushed {
-					t.Errorf("flushed up to entry %d, want %d", got, c.flushed)
+				if got, _ := disk.LastIndex(); got != c.fsynced {
+					t.Errorf("fsynced up to entry %d, want %d", got, c.fsynced)
 				}
 			})
 		})
@@ -98,7 +98,7 @@ func TestLastIndexReturnsOnBusyLeader(t *testing.T) {
 		}()
 		for i := uint64(11); i < 100; i++ {
 			write(t, s, 2, i, i)
-			time.Sleep(time.Millisecond) // shorter than a flush, so entries are always pending
+			time.Sleep(time.Millisecond) // shorter than an fsync, so entries are always pending
 		}
 		if got := last.Load(); got < 10 {
 			t.Errorf("LastIndex = %d, want at least 10", got)

@@ -30,7 +30,7 @@ type segmentFS struct {
 	segmentBytes uint32
 
 	mu        sync.Mutex
-	haveSpare bool // this process has allocated and flushed the spare
+	haveSpare bool // this process has allocated and fsynced the spare
 }
 
 // reserve ensures that the spare exists. One is enough, because a write never fills a whole segment.

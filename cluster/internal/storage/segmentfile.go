@@ -14,8 +14,8 @@ const (
 
 // segmentFile is the segment that receives writes. It writes zeros ahead of the log, like PostgreSQL's wal_init_zero.
 //
-// The first write to a preallocated block changes file system metadata, which makes the next flush slower. Zeroing
-// many blocks at once pays that cost once for many entries. With fdatasync on ext4, a small flush then takes 0.12
+// The first write to a preallocated block changes file system metadata, which makes the next fsync slower. Zeroing
+// many blocks at once pays that cost once for many entries. With fdatasync on ext4, a small fsync then takes 0.12
 // instead of 0.20 ms without a journal, and less than half the time with one.
 type segmentFile struct {
 	*os.File
@@ -56,4 +56,4 @@ func (f *segmentFile) zeroAfter(offset int64) {
 }
 
 // Sync implements types.WritableFile.
-func (f *segmentFile) Sync() error { return flushData(f.File) }
+func (f *segmentFile) Sync() error { return fdatasync(f.File) }

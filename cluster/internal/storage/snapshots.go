@@ -19,12 +19,12 @@ const (
 
 const (
 	retainedSnapshots = 2
-	// snapshotFlushBytes is how much of a snapshot is written between flushes, like RocksDB's
-	// bytes_per_sync. One large flush at the end would stall the log, which shares the disk.
-	snapshotFlushBytes = 1 << 20
+	// snapshotFsyncBytes is how much of a snapshot is written between fsyncs, like RocksDB's
+	// bytes_per_sync. One large fsync at the end would stall the log, which shares the disk.
+	snapshotFsyncBytes = 1 << 20
 )
 
-// snapshotStore is a raft.FileSnapshotStore that flushes incrementally and reports finished snapshots.
+// snapshotStore is a raft.FileSnapshotStore that fsyncs incrementally and reports finished snapshots.
 type snapshotStore struct {
 	raft.SnapshotStore
 	dataDir  string
@@ -44,17 +44,17 @@ func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, member
 		return nil, errors.Join(err, removePartialSnapshots(s.dataDir, idPrefix))
 	}
 
-	// Raft flushes the two files of a snapshot, and the parent of their directory. It never flushes the directory itself,
+	// Raft fsyncs the two files of a snapshot, and the parent of their directory. It never fsyncs the directory itself,
 	// so a power cut could leave that empty after the log has been compacted. Both files exist by now.
 	dir := filepath.Join(s.dataDir, snapshotsDir, sink.ID()+partialSuffix)
 	if err := syncDir(dir); err != nil {
 		return nil, errors.Join(err, sink.Cancel(), os.RemoveAll(dir))
 	}
 
-	// Raft's sink has no way to flush, so open its file a second time.
+	// Raft's sink has no way to fsync, so open its file a second time.
 	f, err := os.OpenFile(filepath.Join(dir, stateFile), os.O_WRONLY, 0)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open snapshot for flushing: %w", err), sink.Cancel(), os.RemoveAll(dir))
+		return nil, errors.Join(fmt.Errorf("open snapshot for fsyncing: %w", err), sink.Cancel(), os.RemoveAll(dir))
 	}
 	return &snapshotSink{SnapshotSink: sink, dir: dir, file: f, finished: func() { s.finished(index) }}, nil
 }
@@ -85,23 +85,23 @@ func (s *Store) recordCopy(index, term uint64) error {
 // space that has been freed since the last one.
 type snapshotSink struct {
 	raft.SnapshotSink
-	dir       string   // has the files until Close renames it
-	file      *os.File // second handle to the sink's file, only for flushing
-	unflushed int      // bytes
-	finished  func()
+	dir      string   // has the files until Close renames it
+	file     *os.File // second handle to the sink's file, only for fsyncing
+	unsynced int      // bytes
+	finished func()
 }
 
 // Write implements raft.SnapshotSink.
 func (s *snapshotSink) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
-	s.unflushed += n
+	s.unsynced += n
 	if err != nil {
 		return n, err
 	}
-	if s.unflushed < snapshotFlushBytes {
+	if s.unsynced < snapshotFsyncBytes {
 		return n, nil
 	}
-	s.unflushed = 0
+	s.unsynced = 0
 	return n, s.file.Sync()
 }
 

@@ -94,7 +94,7 @@ func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) 
 	s.wg.Go(func() { s.health.run(ctx) })
 }
 
-// StartParallelWrites makes Log flush commands in the background while r is the leader. This is safe
+// StartParallelWrites makes Log fsync commands in the background while r is the leader. This is safe
 // only if the state machine calls BeforeApply and the transport calls LimitCommit.
 func (s *Store) StartParallelWrites(r Raft) { s.parallel.setRaft(r) }
 
@@ -102,16 +102,16 @@ func (s *Store) StartParallelWrites(r Raft) { s.parallel.setRaft(r) }
 // machine must call BeforeApply.
 func (s *Store) LimitApplyQueue(r Raft) { s.queue.raft.Store(&r) }
 
-// StopParallelWrites waits for background flushes and discards entries whose flush fails. That unblocks
+// StopParallelWrites waits for background fsyncs and discards entries whose fsync fails. That unblocks
 // Raft's shutdown on a failed disk. Disconnect all peers first.
 func (s *Store) StopParallelWrites() { s.parallel.stop() }
 
-// BeforeApply waits until the committed entry at index is flushed, and raises the log's lower bound to
+// BeforeApply waits until the committed entry at index is fsynced, and raises the log's lower bound to
 // it. If it returns false, StopParallelWrites has discarded the entry, and the state machine must not
 // apply it or take another snapshot.
 func (s *Store) BeforeApply(index uint64) bool {
 	s.queue.removeUpTo(index)
-	if !s.parallel.waitFlushed(index) {
+	if !s.parallel.waitFsynced(index) {
 		return false
 	}
 	previous := s.bound.raise(index)
@@ -122,7 +122,7 @@ func (s *Store) BeforeApply(index uint64) bool {
 	return true
 }
 
-// LimitCommit caps Raft's commit index at the last entry that this node has flushed. The result may be
+// LimitCommit caps Raft's commit index at the last entry that this node has fsynced. The result may be
 // sent to followers.
 func (s *Store) LimitCommit(index uint64) uint64 { return s.parallel.limitCommit(index) }
 

@@ -128,7 +128,7 @@ func (l *segmentList) eraseTornWrite(info types.SegmentInfo, scan segmentScan) e
 	if _, err := f.File.WriteAt(make([]byte, scan.tornBytes), scan.end); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	// Flush even if nothing was torn: a killed process may have left its last batch in the page cache.
+	// Fsync even if nothing was torn: a killed process may have left its last batch in the page cache.
 	return syncAndClose(f)
 }
 

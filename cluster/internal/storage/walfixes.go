@@ -70,19 +70,19 @@ func (f segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) 
 // Reads may run concurrently with Append.
 type tailSegment struct {
 	info   types.SegmentInfo
-	file   *flushTracker
+	file   *fsyncTracker
 	writer atomic.Value // the current types.SegmentWriter; all of them share file
 	failed bool         // the current writer must not append again
 }
 
 func newTailSegment(info types.SegmentInfo, file types.WritableFile) (*tailSegment, error) {
-	t := &tailSegment{info: info, file: &flushTracker{WritableFile: file}}
+	t := &tailSegment{info: info, file: &fsyncTracker{WritableFile: file}}
 	return t, t.newWriter()
 }
 
-// newWriter starts a writer that continues after the last flushed batch.
+// newWriter starts a writer that continues after the last fsynced batch.
 func (t *tailSegment) newWriter() error {
-	if err := t.file.hideUnflushed(); err != nil {
+	if err := t.file.hideUnsynced(); err != nil {
 		return err
 	}
 	writer, err := segment.NewFiler("", singleFile{file: t.file}).RecoverTail(t.info)
@@ -123,33 +123,33 @@ func (t *tailSegment) GetLog(index uint64) (*types.PooledBuffer, error) {
 // Close implements types.SegmentReader.
 func (t *tailSegment) Close() error { return t.file.Close() }
 
-// flushTracker remembers where the batch starts that has been written to a segment, but not flushed.
-type flushTracker struct {
+// fsyncTracker remembers where the batch starts that has been written to a segment, but not fsynced.
+type fsyncTracker struct {
 	types.WritableFile
-	unflushed bool
-	start     int64 // valid while unflushed is set
+	unsynced bool
+	start    int64 // valid while unsynced is set
 }
 
 // WriteAt implements io.WriterAt. raft-wal writes a whole batch in one call.
-func (f *flushTracker) WriteAt(p []byte, at int64) (int, error) {
-	f.unflushed = true
+func (f *fsyncTracker) WriteAt(p []byte, at int64) (int, error) {
+	f.unsynced = true
 	f.start = at
 	return f.WritableFile.WriteAt(p, at)
 }
 
 // Sync implements types.WritableFile.
-func (f *flushTracker) Sync() error {
+func (f *fsyncTracker) Sync() error {
 	if err := f.WritableFile.Sync(); err != nil {
 		return err
 	}
-	f.unflushed = false
+	f.unsynced = false
 	return nil
 }
 
-// hideUnflushed erases the start of the unflushed batch, if there is one. That batch may be complete in the page cache,
+// hideUnsynced erases the start of the unsynced batch, if there is one. That batch may be complete in the page cache,
 // and a scan would take it for a part of the log.
-func (f *flushTracker) hideUnflushed() error {
-	if !f.unflushed {
+func (f *fsyncTracker) hideUnsynced() error {
+	if !f.unsynced {
 		return nil
 	}
 	// The first batch of a segment starts with the file header.

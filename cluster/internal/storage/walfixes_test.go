@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// faultyFile fails its writes or its flushes on request.
+// faultyFile fails its writes or its fsyncs on request.
 type faultyFile struct {
 	*os.File
 	writeErr error
@@ -42,7 +42,7 @@ func TestOtherEntriesReplaceFailedWrite(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []faultyFile{{writeErr: syscall.EIO}, {syncErr: syscall.EIO}} {
 		for _, index := range []uint64{1, 2} { // the first batch also has the file header
-			t.Run(fmt.Sprintf("write %v, flush %v, entry %d", fault.writeErr, fault.syncErr, index), func(t *testing.T) {
+			t.Run(fmt.Sprintf("write %v, fsync %v, entry %d", fault.writeErr, fault.syncErr, index), func(t *testing.T) {
 				osFile, err := os.Create(filepath.Join(t.TempDir(), "segment"))
 				must(t, err)
 				file := &faultyFile{File: osFile}

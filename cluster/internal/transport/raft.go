@@ -27,7 +27,7 @@ type RaftConfig struct {
 	Dial func(ctx context.Context, id, address string) (net.Conn, error)
 	// Observe receives the outcome of each RPC except TimeoutNow and pipelined appends.
 	Observe func(id raft.ServerID, address raft.ServerAddress, err error)
-	// LimitCommit returns the commit index to send to followers in place of Raft's. The leader flushes its log in the
+	// LimitCommit returns the commit index to send to followers in place of Raft's. The leader fsyncs its log in the
 	// background (see package storage), so Raft can count an entry as committed before it is on the leader's disk.
 	// LimitCommit hides such entries from the followers.
 	LimitCommit func(index uint64) uint64

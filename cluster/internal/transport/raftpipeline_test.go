@@ -64,14 +64,14 @@ func (p *countingPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.Appen
 func TestPipelineDropsRequestsThatSayNothingNew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := &countingPipeline{unbufferedPipeline: unbufferedPipeline{responses: make(chan raft.AppendFuture)}}
-		var flushed uint64
-		p := WrapPipeline(inner, func(index uint64) uint64 { return min(index, flushed) })
+		var fsynced uint64
+		p := WrapPipeline(inner, func(index uint64) uint64 { return min(index, fsynced) })
 		defer p.Close()
 
 		for _, step := range []struct {
 			name                      string
 			pause                     time.Duration
-			previous, commit, flushed uint64
+			previous, commit, fsynced uint64
 			entries                   int
 			sent                      bool
 			responses                 int // that arrive afterwards
@@ -80,13 +80,13 @@ func TestPipelineDropsRequestsThatSayNothingNew(t *testing.T) {
 			{name: "an entry", entries: 1, sent: true},
 			{name: "no change, but the entry is not confirmed", previous: 1, sent: true, responses: 2},
 			{name: "no change", previous: 1},
-			{name: "a commit that is not flushed", previous: 1, commit: 1},
-			{name: "its flush", previous: 1, commit: 1, flushed: 1, sent: true, responses: 1},
-			{name: "no change", pause: repeatInterval - 1, previous: 1, commit: 1, flushed: 1},
-			{name: "a repeat", pause: 1, previous: 1, commit: 1, flushed: 1, sent: true},
+			{name: "a commit that is not fsynced", previous: 1, commit: 1},
+			{name: "its fsync", previous: 1, commit: 1, fsynced: 1, sent: true, responses: 1},
+			{name: "no change", pause: repeatInterval - 1, previous: 1, commit: 1, fsynced: 1},
+			{name: "a repeat", pause: 1, previous: 1, commit: 1, fsynced: 1, sent: true},
 		} {
 			time.Sleep(step.pause)
-			flushed = step.flushed
+			fsynced = step.fsynced
 			inner.sent = 0
 			_, err := p.AppendEntries(&raft.AppendEntriesRequest{
 				PrevLogEntry:      step.previous,

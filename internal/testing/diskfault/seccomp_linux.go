@@ -56,7 +56,7 @@ func (d *Disk) AttachThread() error {
 	return nil
 }
 
-// serve intercepts flushes until the disk is closed, or no thread is attached any more.
+// serve intercepts fsyncs until the disk is closed, or no thread is attached any more.
 func (d *Disk) serve(listener *os.File) {
 	defer listener.Close()
 	stop := context.AfterFunc(d.ctx, func() { listener.SetReadDeadline(time.Now()) })
@@ -90,7 +90,7 @@ func awaitCall(listener *os.File) bool {
 	return err == nil && events&unix.POLLIN != 0
 }
 
-// receive handles one flush. It ignores errors, which mean that the process has got a signal. If the process survives
+// receive handles one fsync. It ignores errors, which mean that the process has got a signal. If the process survives
 // that, it repeats the call.
 func (d *Disk) receive(listener *os.File) {
 	var call notification

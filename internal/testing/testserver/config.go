@@ -39,7 +39,7 @@ type Config struct {
 	// NetworkFaults routes the traffic between the nodes of a cluster through Cluster.Network.
 	NetworkFaults bool
 
-	// DiskFaults routes the flushes of each server through Node.Disk.
+	// DiskFaults routes the fsyncs of each server through Node.Disk.
 	DiskFaults bool
 
 	// Routine says that the test does only what operators do every day. It then fails if a server logs an error.

@@ -46,7 +46,7 @@ func startPostgres(t *testing.T) server {
 		t.Fatalf("initdb: %v\n%s", err, output)
 	}
 
-	// The test never crashes PostgreSQL, so it does not need the flushes.
+	// The test never crashes PostgreSQL, so it does not need the fsyncs.
 	cmd := command("postgres", "-D", "data", "-k", dir, "--listen_addresses=", "--port=5432", "--fsync=off")
 	running, err := process.Start(cmd, func(line string) bool { return strings.Contains(line, "ready to accept connections") })
 	if err != nil {
