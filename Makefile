@@ -197,10 +197,10 @@ fencing: ## Count the updates that paused holders lose in PostgreSQL and MariaDB
 	$(GO) -C examples/fencing test ./...
 	$(GO) -C tests/faults/fencing test -timeout 0 -for $(or $(FOR),30s) $(ARGS)
 
-.PHONY: models
-models: ## Check the models of the parallel log write and of leases with spin (SIZE=long)
+.PHONY: test-spin
+test-spin: ## Check the models of the parallel log write and of leases with spin (SIZE=long)
 	@tools/install spin cc
-	models/check $(SIZE)
+	tests/spin/check $(SIZE)
 
 # By default, Go minimizes each new input for up to a minute, which would leave no time to fuzz.
 .PHONY: fuzz
@@ -235,7 +235,7 @@ nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
 	$(MAKE) test-sdk MODES=frozen,cutoff,killed
 	$(MAKE) fuzz
 	$(MAKE) bench ARGS=-quick
-	$(MAKE) models SIZE=long
+	$(MAKE) test-spin SIZE=long
 	$(MAKE) track-record
 	$(MAKE) test-redis-clients ARGS=-all
 	$(MAKE) test-valkey

@@ -29,7 +29,7 @@ const (
 )
 
 // lease is the client's conservative view of a lease. Points in time are values of Client.now.
-// models/leases.pml checks that it ends before the lease on the server does.
+// tests/spin/leases.pml checks that it ends before the lease on the server does.
 type lease struct {
 	start  time.Duration // read before the request was sent, so never later than the start on the server
 	length time.Duration // as granted, or Forever; 0 if a renewal has found the grant gone

@@ -30,7 +30,7 @@ func SystemClock() Clock {
 //
 // Leases expire by the cluster's clock, which only log entries advance. A new leader continues that clock from its
 // last reading. It has applied the entry some time after the old leader read the clock for it, so its clock can only
-// be behind the old leader's. A leader change can therefore extend a lease, but never shorten it. models/leases.pml
+// be behind the old leader's. A leader change can therefore extend a lease, but never shorten it. tests/spin/leases.pml
 // checks this argument.
 type clockReading struct {
 	clock fsm.Time

@@ -71,7 +71,7 @@ func (s *State) issue(sem *semState, g *grant, permits, lease int64) {
 	s.stats.Granted++
 }
 
-// startLease assigns a fencing token and starts the lease. models/leases.pml checks fencing by token and slot.
+// startLease assigns a fencing token and starts the lease. tests/spin/leases.pml checks fencing by token and slot.
 func (s *State) startLease(sem *semState, g *grant, length int64) {
 	// All semaphores share one token counter. The counter never falls behind the wall clock in microseconds, so a
 	// cluster that has lost its data still issues higher tokens than before.

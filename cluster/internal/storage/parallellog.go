@@ -20,7 +20,7 @@ package storage
 // A leader that crashes before its fsync restarts without the entry. No client or follower saw the
 // entry committed, so the next leader may keep or discard it. A crash after the fsync is plain Raft.
 //
-// models/parallellog.pml checks this argument, and shows what goes wrong without each rule. Change it with the rules.
+// tests/spin/parallellog.pml checks this argument, and shows what goes wrong without each rule. Change it with the rules.
 //
 // The argument relies on these details of hashicorp/raft 1.7.3. Check them before an upgrade;
 // TestReviewedVersions fails on any other version.
