@@ -48,7 +48,7 @@ func (s *State) free(sem *semState, groupName string, slots []semaphore.Range) {
 	s.updateGroup(sem, groupName, func(g *group) { g.held -= width(slots) })
 }
 
-// issue assigns slots, a token and a lease (in microseconds) to g, and adds g to sem. It is the only function that
+// issue assigns slots, a fencing token and a lease (in microseconds) to g, and adds g to sem. It is the only function that
 // hands out permits. The caller must have called charge.
 func (s *State) issue(sem *semState, g *grant, permits, lease int64) {
 	if permits > sem.availableFor(g.capacity) {
@@ -73,7 +73,7 @@ func (s *State) issue(sem *semState, g *grant, permits, lease int64) {
 
 // startLease assigns a fencing token and starts the lease. tests/spin/leases.pml checks fencing by token and slot.
 func (s *State) startLease(sem *semState, g *grant, length int64) {
-	// All semaphores share one token counter. The counter never falls behind the wall clock in microseconds, so a
+	// All semaphores share one counter for fencing tokens. It never falls behind the wall clock in microseconds, so a
 	// cluster that has lost its data still issues higher tokens than before.
 	s.lastToken = max(s.lastToken+1, s.wall)
 	s.mutable(sem).lastToken = s.lastToken
@@ -83,7 +83,7 @@ func (s *State) startLease(sem *semState, g *grant, length int64) {
 	g.end = sem.rec.leaseEnd(g.granted, s.now, length)
 }
 
-// addGrant adds g to sem. g must have its slots, and a higher token than all other grants of sem.
+// addGrant adds g to sem. g must have its slots, and a higher fencing token than all other grants of sem.
 func (s *State) addGrant(sem *semState, g *grant) {
 	g.epoch = s.epoch
 	s.mutable(sem).grants.add(g)
@@ -135,7 +135,7 @@ func (s *State) removeGrant(sem *semState, g *grant) {
 }
 
 // undoGrant removes a grant that never reached its client, and frees its slots. The grant no longer counts toward the
-// budgets or the semaphore's counters. Its token of the rate stays spent, because a refund could let one grant too many
+// budgets or the semaphore's counters. It still counts against the rate, because a refund could let one grant too many
 // into a period.
 func (s *State) undoGrant(sem *semState, g *grant) {
 	s.settle(sem, g, 0)

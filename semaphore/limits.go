@@ -16,10 +16,10 @@ const (
 	// MaxRanges is the largest number of ranges of slots in one grant. It bounds the time, the memory and the reply of
 	// a grant. If the free slots are scattered more widely, a request for more permits than this has to wait.
 	MaxRanges = 1000
-	// MaxMinToken is the largest MINTOKEN. Tokens must stay below 2^53 to be exact as doubles, so this leaves half of
+	// MaxMinToken is the largest MINTOKEN. Fencing tokens must stay below 2^53 to be exact as doubles, so this leaves half of
 	// their range for the grants that follow.
 	MaxMinToken = 1 << 52
-	// TokenTolerance is how far tokens can be ahead of the clock before that is worth a warning. Tokens follow the clock
+	// TokenTolerance is how far fencing tokens can be ahead of the clock before that is worth a warning. Tokens follow the clock
 	// in microseconds, so a MINTOKEN near it changes next to nothing.
 	TokenTolerance = time.Hour
 	// MaxDuration is the longest lease, wait or setting.

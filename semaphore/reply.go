@@ -30,7 +30,7 @@ type Reply struct {
 	WaitReason WaitReason
 	// LeaseReason explains the reply to a Renew. That of an Acquire is in its Grant.
 	LeaseReason LeaseReason
-	// Released is set after a successful Release that has Force or no token. It tells the event log which grant has
+	// Released is set after a successful Release that has Force or no fencing token. It tells the event log which grant has
 	// ended, and is not sent to the client.
 	Released *Released
 }
@@ -60,7 +60,7 @@ type Grant struct {
 	Lease    time.Duration // remaining time, or Persist
 	Reason   LeaseReason   // why Lease is short, if it is
 	Replayed bool          // the holder already had this grant
-	Reissued bool          // the holder already had these permits, and Acquire.NewToken has given them a new token
+	Reissued bool          // the holder already had these permits, and Acquire.NewToken has given them a new fencing token
 	Ticket   Ticket        // identifies the request that this grant answers
 	// Arrival records the request's place in the queue, and is 0 if the request did not wait. Only the backend
 	// interprets it: Revoke uses it to give the holder its position back.
@@ -93,7 +93,7 @@ const (
 
 	// A renewal has found no grant. A backend does not remember grants, so it cannot tell a release from an expiry.
 	LeaseNotHeld  // the holder has none
-	LeaseReplaced // the holder has one with another token
+	LeaseReplaced // the holder has one with another fencing token
 	LeaseDeleted  // the semaphore does not exist
 )
 
@@ -161,7 +161,7 @@ type Info struct {
 	BudgetAvailable int64            // tokens in the budget: negative in debt, 0 without a budget
 	Groups          int64            // number of groups that a Groups request would list; 0 in Redis mode
 	LastToken       int64            // of the latest grant
-	MinToken        int64            // all later tokens are greater; at least LastToken, and at least every Create.MinToken
+	MinToken        int64            // all later fencing tokens are greater; at least LastToken, and at least every Create.MinToken
 	Revision        int64            // identifies the latest change of a setting or a pause; never repeats, and is never 0
 	Settings        Settings
 	Counters        Counters
@@ -278,7 +278,7 @@ type GroupRow struct {
 type HolderPage struct {
 	Next uint64
 	Rows []HolderRow
-	// Unordered means that the listing is not sorted by token. Redis mode sets it for large semaphores.
+	// Unordered means that the listing is not sorted by fencing token. Redis mode sets it for large semaphores.
 	Unordered bool `msg:"-"`
 }
 

@@ -19,7 +19,7 @@ type Create struct {
 	Key      string
 	Capacity int64
 	Settings Settings
-	MinToken int64  // all later tokens are greater than MinToken; 0: no minimum
+	MinToken int64  // all later fencing tokens are greater than MinToken; 0: no minimum
 	IfAbsent bool   // accept an existing semaphore regardless of its settings
 	User     string // the sender, for Change.User
 }
@@ -50,7 +50,7 @@ type Acquire struct {
 	Template *Template `msg:"-"`
 
 	Label    string // shown in listings: the client's LABEL, or its name and address
-	NewToken bool   // reissue an existing grant with a new token and lease, but the same age (FRESH)
+	NewToken bool   // reissue an existing grant with a new fencing token and lease, but the same age (FRESH)
 	// Owner distinguishes a retry from the request of another process that uses the same Holder.
 	//
 	// A wait or grant stores the Owner of the request that created it, or that last replaced it. No reply reveals the
@@ -77,7 +77,7 @@ func (r Acquire) HasTemplateCapacity() bool { return r.Template != nil && r.Temp
 type Release struct {
 	Key    string
 	Holder string
-	Token  int64  // 0 matches any token
+	Token  int64  // 0 matches any fencing token
 	Owner  string // "" matches any owner
 	// Force declares that the sender is not the holder, but for example an operator. It only marks the release for the
 	// event log. Token and Owner still have to match.
@@ -94,7 +94,7 @@ type Renew struct {
 	Key    string
 	Holder string
 	Lease  time.Duration // 0: the length that was last requested, up to MAXLEASE; Persist: never expires
-	Token  int64         // 0 matches any token
+	Token  int64         // 0 matches any fencing token
 }
 
 // Cancel removes a holder's request from the wait queue. That request gets a nil reply. For an absent holder
@@ -111,7 +111,7 @@ type Position struct {
 	Holder string
 }
 
-// Check asks whether the grant with this token is still held.
+// Check asks whether the grant with this fencing token is still held.
 type Check struct {
 	Key    string
 	Holder string

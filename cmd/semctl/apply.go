@@ -35,7 +35,7 @@ func newApplyCommand(a *app) *cobra.Command {
 file has the form that semctl export writes. Holders keep their permits.
 
 A setting that an entry leaves out is switched off. Semaphores and groups that
-the file does not list stay as they are, and token floors only rise.
+the file does not list stay as they are, and min-token only rises.
 
 The server checks all changes before the first is made.`,
 		Example: `  semctl apply -f semaphores.yaml --dry-run

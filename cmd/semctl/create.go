@@ -29,7 +29,7 @@ The command succeeds if the semaphore already exists with the given settings,
 and exits with status 1 if they differ.`,
 		Example: `  semctl create backup 3 --lease 1m --max-hold 2h
 
-  # 100 calls at once, and 950 calls and 1.8 million tokens a minute
+  # 100 calls at once, and 950 calls and 1.8 million LLM tokens a minute
   semctl create llm 100 --rate 950/1m --budget 1800000/1m`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -42,7 +42,7 @@ it is written, with a warning.`,
 			return a.withSettings(cmd, opts.run)
 		},
 	}
-	cmd.Flags().BoolVar(&opts.noMinToken, "no-min-token", false, "leave out the token floors, which keep changing")
+	cmd.Flags().BoolVar(&opts.noMinToken, "no-min-token", false, "leave out the floors for fencing tokens, which keep changing")
 	cmd.Flags().BoolVar(&opts.drained, "drained", false, "exit with status 75 unless all are paused and have no holders")
 	return cmd
 }

@@ -142,7 +142,7 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 	define(flags, &opts.request.priority, "priority", "", durationAtLeast(0), "head start of requests without that header, as a `time` of up to 24h")
 	define(flags, &opts.request.cost, "cost", "", semfile.ParseAmount, "`tokens` to take for requests without that header (default 1)")
 	flags.BoolVar(&config.CostFromUsage, "cost-from-usage", false,
-		"replace that estimate by the tokens in the response's usage, as OpenAI and Anthropic report it")
+		"replace that estimate by the LLM tokens in the response's usage, as OpenAI and Anthropic report it")
 
 	defineChoice(cmd, &opts.pauseOn429, "pause-on-429",
 		"`scope` to pause if the upstream answers 429, or 403 or 503 with Retry-After: off, semaphore or group", "off", "semaphore", "group")

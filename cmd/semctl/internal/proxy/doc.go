@@ -4,7 +4,7 @@
 // server for untrusted callers needs:
 //
 //	proxy.go     the path of a request: exempt, or wait and then forward
-//	headers.go   group, priority and cost from the caller's headers; tokens and slots for the upstream
+//	headers.go   group, priority and cost from the caller's headers; fencing tokens and slots for the upstream
 //	upstream.go  forwarding, and the errors of the upstream
 //	redirect.go  URLs in responses that would lead around the proxy
 //	hangup.go    how long a request outlives its caller

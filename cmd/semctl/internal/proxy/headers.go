@@ -151,7 +151,7 @@ func copyHeaders(to, from http.Header, names ...string) {
 	}
 }
 
-// setPermitHeaders tells the upstream the token and the slots of each permit. The headers follow the variables of
+// setPermitHeaders tells the upstream the fencing token and the slots of each permit. The headers follow the variables of
 // "semctl run": Sem-Token-2 belongs to the second permit, and Sem-Token to the first.
 func setPermitHeaders(header http.Header, permits []*client.Permit) {
 	set := func(suffix string, p *client.Permit) {

@@ -76,7 +76,7 @@ func newMetrics() *metrics {
 		}),
 		usageTokens: factory.NewCounter(prometheus.CounterOpts{
 			Name: "usage_tokens_total",
-			Help: "Tokens that the upstream has reported, with --cost-from-usage.",
+			Help: "LLM tokens that the upstream has reported, with --cost-from-usage.",
 		}),
 		missingUsage: factory.NewCounter(prometheus.CounterOpts{
 			Name: "missing_usage_total",

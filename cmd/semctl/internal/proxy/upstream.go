@@ -66,7 +66,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	w.Header()["Content-Type"] = nil // if the upstream sends none, net/http must not guess one
 
 	// The proxy cannot see what passes after an upgrade. With h2c, one permit would carry any number of requests, and the
-	// caller could set their tokens. A server may ignore an upgrade, so callers that offer one still get their response.
+	// caller could set their fencing tokens. A server may ignore an upgrade, so callers that offer one still get their response.
 	if !offersWebSocket(r) {
 		r.Header.Del("Upgrade")
 	}
