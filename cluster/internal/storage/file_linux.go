@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fdatasync fsyncs the data of f, but skips metadata such as the modification time.
+// fdatasync is like fsync, but skips metadata such as the modification time.
 func fdatasync(f *os.File) error {
 	for {
 		err := syscall.Fdatasync(int(f.Fd()))

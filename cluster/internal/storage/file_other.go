@@ -4,7 +4,7 @@ package storage
 
 import "os"
 
-// fdatasync fsyncs f.
+// fdatasync falls back to fsync.
 func fdatasync(f *os.File) error { return f.Sync() }
 
 // dataEnd returns an offset after which f contains only zeros.

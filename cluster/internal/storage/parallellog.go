@@ -11,7 +11,7 @@ package storage
 //     (Store.BeforeApply), and the commit index sent to followers stops short of the first pending
 //     entry (Store.LimitCommit). Every applied entry is therefore on a majority of disks.
 //  2. The term changes only when nothing is pending (stableStore). A leader neither votes for another
-//     node nor acknowledges entries in its own term, so it does both only with a fsynced log.
+//     node nor acknowledges entries in its own term, so it does both only with an fsynced log.
 //  3. Only commands are fsynced in the background. Configurations, no-ops and barriers are fsynced
 //     synchronously, after all pending entries.
 //  4. After a failed fsync, the log rejects new entries and the leader steps down. Pending entries are
