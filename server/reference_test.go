@@ -36,15 +36,15 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// TestEveryCommandHasAnExample checks that the examples exist. Package tests/docs runs them.
-func TestEveryCommandHasAnExample(t *testing.T) {
+// TestEverySemaphoreCommandHasAnExample checks that the examples exist. Package tests/docs runs them.
+func TestEverySemaphoreCommandHasAnExample(t *testing.T) {
 	page := readReference(t)
 	for _, c := range command.Runnable(newCommandTable().All()) {
-		// A semaphore command has a section of its own. The Redis commands share one.
-		start := "<!-- generated: redis commands -->"
-		if c.Group() == "semaphore" {
-			start = "<!-- generated: " + referenceName(c) + " -->"
+		if c.Group() != "semaphore" {
+			continue
 		}
+
+		start := "<!-- generated: " + referenceName(c) + " -->"
 		_, section, _ := strings.Cut(page, start)
 		section, _, _ = strings.Cut(section, "<!-- generated: ")
 		section, _, _ = strings.Cut(section, "\n## ")

@@ -21,7 +21,7 @@ func permitCommands() []*Spec {
 			Summary: "Fetches the results of this connection's ASYNC waits, and waits up to ms for the first.",
 			Reply:   "`[left, [[tag, result], ...]]`; see [Many waits on one connection](#many-waits-on-one-connection)."},
 		{Name: "sem.release", Usage: "key holder [TOKEN token] [OWNER id] [COST n] [FORCE]", Flags: Write | Fast, parse: parseRelease,
-			Summary: "Releases a holder's permits. COST replaces the estimate. FORCE tells the event log that the sender is not the holder.",
+			Summary: "Releases a holder's permits. COST is the real cost, which replaces the estimate of the acquire. FORCE logs the release as forced, for a permit that is not your own.",
 			Reply:   "1, or 0 if it held none."},
 		{Name: "sem.renew", Usage: "key holder [LEASE ms | PERSIST] [TOKEN token] [DETAILS]", Flags: Write | Fast, parse: parseRenew,
 			Summary: "Restarts a holder's lease. DETAILS adds why the lease is short or has ended.",
@@ -87,7 +87,7 @@ func groupCommands() []*Spec {
 			Summary: "Sets the limit, weight, rate or budget of a group. LIMIT 0 stops its grants. RESET removes the previous override.",
 			Reply:   "`OK`"},
 		{Name: "sem.groups", Usage: "key [CURSOR cursor] [COUNT n] [GROUP group]", Flags: Readonly, parse: parseGroups,
-			Summary: "Lists the groups that hold permits, wait, are paused, have an override or have a bucket that is not full. GROUP looks up one of them.",
+			Summary: "Lists the groups that hold permits, wait, are paused, have an override or have a rate or budget that has not refilled. GROUP looks up one of them.",
 			Reply:   "`[cursor, [row, ...]]`; see [SEM.GROUPS columns](#semgroups-columns)."},
 	}
 }
