@@ -11,7 +11,6 @@ updates:
       - /bench
       - /bench/etcd
       - /examples/fencing
-      - /tests/docs/testdata/go
       - /tests/faults/fencing
       - /tests/clients/redis/go
       - /tools
@@ -29,7 +28,6 @@ updates:
     directories:
       - /internal/httpapi/console
       - /sdk/typescript
-      - /tests/docs/testdata/npm
       - /tests/e2e/console
       - /tests/clients/redis/js/ioredis
       - /tests/clients/redis/js/noderedis

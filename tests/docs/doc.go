@@ -62,7 +62,6 @@
 // A block that cannot run needs one of these, so that none is forgotten:
 //
 //	file NAME           The block is the content of a file, for later steps.
-//	compile             Go or Java is only compiled, because it needs another product's server.
 //	covered TEST        The Go test with this name runs the block. It can get it from docpage.CoveredBlocks.
 //	skip REASON         Nothing runs the block.
 //

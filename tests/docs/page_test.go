@@ -118,7 +118,7 @@ func TestNoBlockIsForgotten(t *testing.T) {
 				if test := b.Directives["covered"]; !strings.Contains(tests.String(), "\nfunc "+test+"(") {
 					t.Errorf("%s:%d: there is no test %q", p.path, b.Line, test)
 				}
-			case docpage.Program, docpage.Serves, docpage.Compile:
+			case docpage.Program, docpage.Serves:
 				if _, err := os.Stat("testdata/bin/run-" + b.Language); err != nil && b.Language != "sh" {
 					t.Errorf("%s:%d: nothing runs this %s block; see tests/docs/doc.go", p.path, b.Line, b.Language)
 				}

@@ -158,8 +158,6 @@ func (s *session) runBlock(b docpage.Block) error {
 		return s.runWithoutComparing(b, "cp "+s.save(b.Text)+" "+b.Directives["file"])
 	case docpage.Serves:
 		return s.runWithoutComparing(b, "serve "+b.Directives["serves"]+" "+interpreter+" "+s.save(b.Text))
-	case docpage.Compile:
-		return s.runWithoutComparing(b, interpreter+" "+s.save(b.Text)+" compile")
 	}
 
 	// Shell commands run in the page's own shell, so that its variables and jobs last.

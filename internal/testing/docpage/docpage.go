@@ -41,7 +41,6 @@ const (
 // The directive with the same name selects each of these kinds.
 const (
 	Await    Kind = "await"
-	Compile  Kind = "compile"
 	Covered  Kind = "covered"
 	File     Kind = "file"
 	OutputOf Kind = "output-of"
@@ -55,7 +54,6 @@ var allowedDirectives = map[Kind][]string{
 	Program:      {"exits", "prints", "then"},
 	ShellSession: {"exits", "retry", "varies"},
 	RedisSession: {"retry", "varies"},
-	Compile:      {"compile", "then"},
 	Covered:      {"covered"},
 	File:         {"file"},
 	OutputOf:     {"output-of", "retry", "varies"},
@@ -157,7 +155,7 @@ func (p *parser) next(lines []string, afterEmptyLine bool) (length int, err erro
 }
 
 func (p *parser) addDirective(name, argument string) error {
-	isFlag := name == "retry" || name == "compile"
+	isFlag := name == "retry"
 	if isFlag && argument != "" {
 		return fmt.Errorf("%q takes no argument", name)
 	}
@@ -221,7 +219,7 @@ func (p *parser) addBlock(language string, body []string, indent string) error {
 }
 
 func kindOf(b Block) Kind {
-	for _, kind := range []Kind{Skip, Covered, File, OutputOf, Serves, Compile} {
+	for _, kind := range []Kind{Skip, Covered, File, OutputOf, Serves} {
 		if b.Has(string(kind)) {
 			return kind
 		}

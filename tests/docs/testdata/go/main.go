@@ -12,8 +12,6 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/go-redsync/redsync/v4"
-
 	"github.com/semserver/semserver/client"
 )
 
@@ -25,9 +23,6 @@ var (
 	_ = io.Copy
 	_ time.Duration
 )
-
-// rs is for the blocks that are only compiled.
-var rs *redsync.Redsync
 
 func main() {
 	c, err := client.New(client.Config{})

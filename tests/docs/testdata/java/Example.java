@@ -2,8 +2,6 @@ package docs;
 
 import static docs.Example.Web.*;
 
-import com.hazelcast.core.HazelcastInstance;
-import com.hazelcast.cp.ISemaphore;
 import com.sun.net.httpserver.HttpServer;
 import io.github.semserver.*;
 import java.io.*;
@@ -16,8 +14,6 @@ import java.util.*;
 import java.util.concurrent.*;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Stream;
-import org.apache.curator.framework.CuratorFramework;
-import org.apache.curator.framework.recipes.locks.*;
 import org.redisson.api.*;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.context.annotation.*;
@@ -31,10 +27,6 @@ class Example {
 
     // The rows never end, so only the loss of its permit stops a block that writes them.
     static Iterable<String> rows = () -> Stream.generate(() -> "row").iterator();
-
-    // For the blocks that are only compiled.
-    static CuratorFramework curator;
-    static HazelcastInstance hazelcast;
 
     public static void main(String[] args) throws Exception {
         if (Boolean.getBoolean("redisson")) {

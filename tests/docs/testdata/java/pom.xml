@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What the Java blocks use: Spring, and the products in the "before" code of docs/guides/migrate.md. -->
+<!-- What the Java blocks use: Spring, and Redisson for docs/guides/migrate.md. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.semserver</groupId>
@@ -11,16 +11,6 @@
       <groupId>org.redisson</groupId>
       <artifactId>redisson</artifactId>
       <version>4.7.0</version>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.curator</groupId>
-      <artifactId>curator-recipes</artifactId>
-      <version>5.9.0</version>
-    </dependency>
-    <dependency>
-      <groupId>com.hazelcast</groupId>
-      <artifactId>hazelcast</artifactId>
-      <version>5.5.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework</groupId>
