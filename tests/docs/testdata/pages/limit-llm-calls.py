@@ -44,7 +44,7 @@ class Guide(unittest.TestCase):
 
         def run_batch():
             while not stop.is_set():
-                gateway.complete("batch", "batch")
+                gateway.complete("acme", "batch")
 
         def overtaking_calls():
             """Make a quiet call, and count the batch's calls that start while it waits."""

@@ -1,6 +1,5 @@
 """Usage: upstream.py PORT. Stands for the service behind a proxy, and answers 400 unless the request has a permit."""
 
-import json
 import os
 import ssl
 import subprocess
@@ -15,28 +14,13 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
 
     def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        if b'"stream":true' in body.replace(b" ", b""):
-            self.stream_completion(json.loads(body))
-            return
+        self.rfile.read(int(self.headers["Content-Length"]))
 
         held = subprocess.check_output("work")
         self.send_response(200)
         self.send_header("Content-Length", str(len(held)))
         self.end_headers()
         self.wfile.write(held)
-
-    def stream_completion(self, request):
-        """Like OpenAI, this reports the usage only on request."""
-        chunks = [{"choices": [{"delta": {"content": "Hello"}}]}]
-        if request.get("stream_options", {}).get("include_usage"):
-            chunks.append({"choices": [], "usage": {"prompt_tokens": 30, "completion_tokens": 12, "total_tokens": 42}})
-
-        self.send_response(200 if "Sem-Token" in self.headers else 400)
-        self.send_header("Content-Type", "text/event-stream")
-        self.end_headers()
-        for data in [*map(json.dumps, chunks), "[DONE]"]:
-            self.wfile.write(f"data: {data}\n\n".encode())
 
 
 port = int(sys.argv[1])
