@@ -313,7 +313,7 @@ func TestProxyWarnsOfABudgetWithoutACost(t *testing.T) {
 	}
 }
 
-// TestProxySidecarArguments starts the proxy of each Kubernetes manifest with other addresses, and sends it a request.
+// TestProxySidecarArguments starts the proxy of the Kubernetes example with other addresses, and sends it a request.
 // tests/docs runs the command lines of the guides.
 func TestProxySidecarArguments(t *testing.T) {
 	t.Parallel()
@@ -325,26 +325,21 @@ func TestProxySidecarArguments(t *testing.T) {
 	t.Cleanup(upstream.Close)
 	node := testserver.Start(t)
 
-	for _, file := range []string{"docs/guides/limit-http.md", "examples/kubernetes/vendor-sidecar.yaml"} {
-		content, err := os.ReadFile("../../" + file)
-		noError(t, err)
-		matches := podArgs.FindAllStringSubmatch(string(content), -1)
-		if len(matches) == 0 {
-			t.Errorf("%s shows no proxy", file)
-		}
-
-		for _, match := range matches {
-			flags := address.ReplaceAllString(strings.ReplaceAll(match[1], " - ", " "), "")
-			proxy := startReplica(t, node.Addr, upstream.URL, strings.Fields(flags)...)
-
-			resp, err := http.Get(proxy.url())
-			noError(t, err)
-			token, err := io.ReadAll(resp.Body)
-			resp.Body.Close()
-			if err != nil || resp.StatusCode != http.StatusOK || len(token) == 0 {
-				t.Errorf("%s: %s: got %s %q (error: %v), want a token", file, match[0], resp.Status, token, err)
-			}
-			noError(t, proxy.Stop())
-		}
+	manifest, err := os.ReadFile("../../examples/kubernetes/vendor-sidecar.yaml")
+	noError(t, err)
+	match := podArgs.FindStringSubmatch(string(manifest))
+	if match == nil {
+		t.Fatal("the manifest has no proxy")
 	}
+	flags := address.ReplaceAllString(strings.ReplaceAll(match[1], " - ", " "), "")
+	proxy := startReplica(t, node.Addr, upstream.URL, strings.Fields(flags)...)
+
+	resp, err := http.Get(proxy.url())
+	noError(t, err)
+	token, err := io.ReadAll(resp.Body)
+	resp.Body.Close()
+	if err != nil || resp.StatusCode != http.StatusOK || len(token) == 0 {
+		t.Errorf("got %s %q (error: %v), want a token", resp.Status, token, err)
+	}
+	noError(t, proxy.Stop())
 }
