@@ -55,6 +55,10 @@ func (s segmentScan) sealed() bool { return s.indexStart > 0 }
 
 // scanLog verifies every segment. It writes nothing.
 func scanLog(dir string, state types.PersistentState, salt []byte) (logScan, error) {
+	if err := checkUnlisted(dir, state.NextSegmentID); err != nil {
+		return logScan{}, err
+	}
+
 	scan := logScan{state: state}
 	for _, info := range state.Segments {
 		name := segment.FileName(info)
@@ -71,7 +75,7 @@ func scanLog(dir string, state types.PersistentState, salt []byte) (logScan, err
 		scan.first = state.Segments[0].MinIndex
 		scan.last = scan.tail.next - 1
 	}
-	return scan, checkUnlisted(dir, state.NextSegmentID)
+	return scan, nil
 }
 
 // checkUnlisted returns an error if a segment file has data, but is newer than raft-wal's list of segments. That
@@ -129,9 +133,6 @@ func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan,
 	if err != nil {
 		return segmentScan{}, err
 	}
-	if want := allocatedSize(info.SizeLimit); stat.Size() < want {
-		return segmentScan{}, fmt.Errorf("truncated to %d of %d bytes", stat.Size(), want)
-	}
 
 	size := dataEnd(f, stat.Size())
 	s, err := scanBatches(io.NewSectionReader(f, 0, size), info.BaseIndex)
@@ -140,6 +141,11 @@ func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan,
 	}
 	if s.sealed() {
 		return s, nil
+	}
+
+	// Only its size shows that the last segment is complete. For the others, the list has the last entry.
+	if want := allocatedSize(info.SizeLimit); !isClosed(info) && stat.Size() < want {
+		return s, fmt.Errorf("truncated to %d of %d bytes", stat.Size(), want)
 	}
 
 	rest, err := readUntilZeros(f, s.end, size)

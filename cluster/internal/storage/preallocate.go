@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	walfs "github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/segment"
+	"github.com/hashicorp/raft-wal/types"
 )
 
 const (
@@ -15,7 +17,7 @@ const (
 	spareFile           = "spare"
 )
 
-// allocatedSize is the file size of a segment. It includes space for the write that crosses the size
+// allocatedSize is the file size of a segment until it is closed. It includes space for the write that crosses the size
 // limit and for the index that seals the segment.
 func allocatedSize(limit uint32) int64 { return int64(limit + limit/8) }
 
@@ -82,4 +84,50 @@ func (f *segmentFS) ensure(name string) error {
 		return err
 	}
 	return syncDir(f.dir)
+}
+
+// trim shortens the file of a closed segment to its batches, unless that has been done.
+func (f *segmentFS) trim(info types.SegmentInfo) error {
+	path := filepath.Join(f.dir, segment.FileName(info))
+	stat, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if stat.Size() != allocatedSize(info.SizeLimit) {
+		return nil
+	}
+
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close() //nolint:errcheck // read-only
+
+	end, err := closedSegmentEnd(file, info)
+	if err != nil {
+		return err
+	}
+	return os.Truncate(path, end)
+}
+
+// closedSegmentEnd returns the offset after the last batch of a closed segment.
+func closedSegmentEnd(file *os.File, info types.SegmentInfo) (int64, error) {
+	if info.IndexStart == 0 { // see walfixes.go
+		scan, err := scanBatches(file, info.BaseIndex)
+		if err != nil {
+			return 0, err
+		}
+		if scan.next <= info.MaxIndex {
+			return 0, errBrokenBatch
+		}
+		return scan.end, nil
+	}
+
+	// Only a commit frame follows the index frame.
+	start := int64(info.IndexStart) - frameHeaderLen
+	header := make([]byte, frameHeaderLen)
+	if _, err := file.ReadAt(header, start); err != nil {
+		return 0, err
+	}
+	return start + frameLen(header) + frameHeaderLen, nil
 }

@@ -34,6 +34,7 @@ type wal struct {
 
 // openWAL repairs and opens a log that has passed the integrity check.
 func openWAL(list *segmentList, scan logScan, salt []byte, logger hclog.Logger) (*wal, error) {
+	list.trimClosed(scan.state)
 	if err := list.repairTail(scan); err != nil {
 		return nil, err
 	}
@@ -92,8 +93,27 @@ func (l *segmentList) CommitState(state types.PersistentState) error {
 	if err := l.files.ensure(segment.FileName(tail)); err != nil {
 		return err
 	}
-	return l.BoltMetaDB.CommitState(state)
+	if err := l.BoltMetaDB.CommitState(state); err != nil {
+		return err
+	}
+	l.trimClosed(state)
+	return nil
 }
+
+// trimClosed gives back the unused space of all segments but the last. raft-wal closes a segment whenever Raft replaces
+// the end of the log, so each deposed leader leaves one behind that may be almost empty.
+//
+// The state must be durable, because the integrity check takes a short last segment for damage.
+func (l *segmentList) trimClosed(state types.PersistentState) {
+	for _, info := range state.Segments {
+		if isClosed(info) {
+			_ = l.files.trim(info) // a failure costs only space, and the next call tries again
+		}
+	}
+}
+
+// isClosed reports whether a segment has a successor in the list.
+func isClosed(info types.SegmentInfo) bool { return !info.SealTime.IsZero() }
 
 // repairTail ensures that the log ends in a writable segment with only zeros after its last batch.
 // raft-wal's own recovery verifies at most one checksum, so it can accept a torn batch that is followed

@@ -29,6 +29,42 @@ func TestTruncationsSurviveRestart(t *testing.T) {
 	wantLog(t, open(t, crashCopy(t, s)), entries(1, 21, 29), entries(3, 30, 34), entries(4, 35, 45))
 }
 
+// untrim gives the n-th segment the size that it had before it was closed.
+func untrim(t *testing.T, dir string, n int) {
+	t.Helper()
+	must(t, os.Truncate(segmentPath(t, dir, n), allocatedSize(testSegmentBytes)))
+}
+
+func TestClosedSegmentsKeepOnlyTheirBatches(t *testing.T) {
+	t.Parallel()
+	wantTrimmed := func(dir string) {
+		t.Helper()
+		for n := range 2 {
+			got := len(readFile(t, segmentPath(t, dir, n)))
+			if want := len(usedBytes(t, dir, n)); got != want {
+				t.Errorf("segment %d has %d bytes, want %d", n, got, want)
+			}
+		}
+	}
+
+	// The first segment fills up, and a truncation closes the second.
+	s := newStore(t)
+	write(t, s, 2, 1, 300)
+	must(t, s.Log.DeleteRange(300, 300))
+	wantTrimmed(s.dir)
+	wantUsable(t, crashCopy(t, s), entries(2, 1, 299))
+
+	// A crash comes before the files are trimmed.
+	dir := crashCopy(t, s)
+	untrim(t, dir, 0)
+	untrim(t, dir, 1)
+	wantUsable(t, dir, entries(2, 1, 299))
+	wantTrimmed(dir)
+
+	must(t, os.Truncate(segmentPath(t, dir, 1), pageSize))
+	wantRefusal(t, Options{Dir: dir}, "is damaged: log segment")
+}
+
 // The crash comes after the write that seals a segment and before the update of the segment list.
 func TestCrashWhileSealingSegment(t *testing.T) {
 	t.Parallel()
@@ -37,6 +73,7 @@ func TestCrashWhileSealingSegment(t *testing.T) {
 	list := filepath.Join(s.dir, walDir, "wal-meta.db")
 	before := readFile(t, list)
 	must(t, s.Log.StoreLogs(entries(2, 11, 260)), s.Close(), os.WriteFile(list, before, 0o600))
+	untrim(t, s.dir, 0)
 	wantUsable(t, crashCopy(t, s), entries(2, 1, 260))
 
 	overwrite(t, segmentPath(t, s.dir, 0), len(usedBytes(t, s.dir, 0))-frameHeaderLen, make([]byte, frameHeaderLen))
