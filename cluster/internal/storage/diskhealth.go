@@ -2,18 +2,23 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
+	raftwal "github.com/hashicorp/raft-wal"
 )
 
 const (
 	stallThreshold      = 2 * time.Second
 	healthCheckInterval = 500 * time.Millisecond
 	healthLogInterval   = 10 * time.Second
+	// maxFailure is how long writes of one kind may keep failing before the process ends.
+	maxFailure = 30 * time.Second
 )
 
 // diskOp is a kind of write. Writes of the same kind never overlap.
@@ -28,13 +33,15 @@ const (
 )
 
 // diskHealth detects failed and stalled writes, like Pebble's disk health check. A failure lasts until
-// a write of the same kind succeeds.
+// a write of the same kind succeeds. One that does not pass is fatal.
 type diskHealth struct {
 	logger *slog.Logger
+	fatal  func(error) // see Options.Fatal; may be nil
 
 	mu           sync.Mutex
 	started      [numDiskOps]time.Time // zero unless a write is in progress
 	result       [numDiskOps]error     // the error of the last finished write, or nil
+	failingSince [numDiskOps]time.Time // when result became an error; valid while it is one
 	lastDuration time.Duration         // of the last finished write of any kind
 
 	// logMu guards the fields below. It is separate from mu, because the logger may write to the stalled disk.
@@ -54,13 +61,36 @@ func (h *diskHealth) track(op diskOp, write func() error) error {
 	h.mu.Lock()
 	h.lastDuration = time.Since(h.started[op])
 	h.started[op] = time.Time{}
+	if h.result[op] == nil {
+		h.failingSince[op] = time.Now()
+	}
 	h.result[op] = err
+	since := h.failingSince[op]
 	h.mu.Unlock()
 
-	if err != nil {
-		h.report()
+	if err == nil {
+		return nil
+	}
+	h.report()
+	if h.fatal != nil && needsRestart(op, err, time.Since(since)) {
+		h.fatal(fmt.Errorf("cannot write to the data directory any more: %w; check the disk and restart the node", err))
 	}
 	return err
+}
+
+// needsRestart reports whether there is no point in waiting for a failure to pass.
+func needsRestart(op diskOp, err error, failingFor time.Duration) bool {
+	// raft-wal tries only once to start the next segment. Open finishes that rotation.
+	if errors.Is(err, raftwal.ErrSealed) {
+		return true
+	}
+
+	// Nothing was written, and the log goes on as soon as there is space.
+	full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	if op == opReserve && full {
+		return false
+	}
+	return failingFor >= maxFailure
 }
 
 // err returns an error while a write is stalled, or the last one of its kind has failed.

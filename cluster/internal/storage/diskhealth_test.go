@@ -56,6 +56,33 @@ func TestDiskOutageIsReported(t *testing.T) {
 	}
 }
 
+func TestOnlyALastingFailureIsFatal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var fatal error
+		h := diskHealth{logger: slog.New(slog.DiscardHandler), fatal: func(err error) { fatal = err }}
+		for i, step := range []struct {
+			op      diskOp
+			result  error
+			seconds int
+			want    error
+		}{
+			{opReserve, syscall.ENOSPC, 100, nil},
+			{opAppend, syscall.EIO, 29, nil},
+			{opAppend, nil, 1, nil},
+			{opAppend, syscall.EIO, 29, nil},
+			{opAppend, syscall.EIO, 2, syscall.EIO},
+		} {
+			for range step.seconds {
+				_ = h.track(step.op, func() error { return step.result })
+				time.Sleep(time.Second)
+			}
+			if !errors.Is(fatal, step.want) {
+				t.Fatalf("step %d: got the fatal error %v, want %v", i, fatal, step.want)
+			}
+		}
+	})
+}
+
 type failingStable struct {
 	raft.StableStore
 	failing atomic.Bool

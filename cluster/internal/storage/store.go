@@ -64,6 +64,7 @@ func New(log raft.LogStore, stable raft.StableStore, snapshots raft.SnapshotStor
 // start stacks the layers on log and stable, and starts the background work.
 func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) {
 	s.health.logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	s.health.fatal = opts.Fatal
 
 	// From the disk upward; the package comment lists the layers.
 	if opts.WrapLog != nil {
@@ -81,7 +82,7 @@ func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) 
 
 	s.Stable = stableStore{StableStore: stable, log: s.parallel, health: &s.health, fatal: opts.Fatal}
 
-	// The bound bypasses s.Stable, because a failure to save it is not fatal.
+	// The bound bypasses s.Stable, because a single failure to save it is not fatal.
 	s.bound.write = func(index uint64) error {
 		return s.health.track(opLowerBound, func() error {
 			return stable.SetUint64([]byte(lowerBoundKey), index)

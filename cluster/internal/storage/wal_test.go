@@ -109,3 +109,21 @@ func TestWriteNeedsSpareSegment(t *testing.T) {
 	must(t, os.RemoveAll(spare))
 	write(t, s, 2, 1, 2)
 }
+
+func TestFailedRotationIsFatal(t *testing.T) {
+	t.Parallel()
+	var fatal error
+	s := openWith(t, Options{Dir: t.TempDir(), Fatal: func(err error) { fatal = err }})
+	must(t, s.Stable.SetUint64([]byte(termKey), 9))
+	write(t, s, 2, 1, 2)
+
+	// The directory is away while the segment fills up.
+	dir := filepath.Join(s.dir, walDir)
+	must(t, os.Rename(dir, dir+".away"), s.Log.StoreLogs(entries(2, 3, 260)))
+	if err := s.Log.StoreLogs(entries(2, 261, 261)); err == nil || fatal == nil {
+		t.Errorf("got error %v and fatal error %v, want both", err, fatal)
+	}
+
+	must(t, os.Rename(dir+".away", dir), s.Close())
+	wantUsable(t, s.dir, entries(2, 1, 260))
+}
