@@ -33,7 +33,7 @@ var errChangeInProgress = semaphore.Errorf(semaphore.CodeDown, "a membership or 
 // compactLog takes a snapshot whenever one is due (Raft thesis 5.1), until ctx is canceled.
 func (n *Node) compactLog(ctx context.Context) {
 	every(ctx, compactionPoll, func() {
-		if !n.snapshotDue() {
+		if !n.snapshotDue() && !n.shortOfSpace() {
 			return
 		}
 		err := n.Snapshot(ctx)
@@ -64,6 +64,12 @@ func (n *Node) snapshotDue() bool {
 	return tooLarge || tooMany || tooSlow
 }
 
+// shortOfSpace reports whether the volume is nearly full, and a snapshot would free a part of the log.
+func (n *Node) shortOfSpace() bool {
+	applied := n.raft.AppliedIndex()
+	return applied > minTrailingLogs && n.store.NeedsCompaction(applied-minTrailingLogs)
+}
+
 // Snapshot writes the state to the data directory and truncates the log. During a membership or leader change
 // it retries for up to Config.Hold, and then returns a *semaphore.Error with CodeDown.
 func (n *Node) Snapshot(ctx context.Context) error {
@@ -73,9 +79,13 @@ func (n *Node) Snapshot(ctx context.Context) error {
 }
 
 // takeSnapshot keeps half of the entries since the last snapshot, so that a follower can catch up from the log
-// after a short outage.
+// after a short outage. On a volume that is nearly full, it keeps as few as it may.
 func (n *Node) takeSnapshot() error {
 	trailing := max(minTrailingLogs, uint64(n.stateMachine.logEntries.Load())/2)
+	if n.shortOfSpace() {
+		trailing = minTrailingLogs
+	}
+
 	err := n.reloadRaft(func(cfg *raft.ReloadableConfig) { cfg.TrailingLogs = trailing })
 	if err != nil {
 		return fmt.Errorf("set trailing logs: %w", err)

@@ -9,11 +9,11 @@
 //	chaos      random faults under load, in the style of Jepsen; the folder internal records and checks the history
 //	cluster    scenarios that random faults rarely produce, such as a paused leader that resumes
 //	crash      kill -9 of a single node, which must lose nothing that it has acknowledged
-//	disk       a disk that fails or hangs, and a damaged log
+//	disk       a disk that fails, hangs or fills up, and a damaged log
 //	redismode  failures of Redis and of the servers that use it; "-run TestRedisMode" selects them
 //
 // Each test calls t.Parallel. The tests mostly wait, so a -parallel of twice the number of cores suits them. They need
-// Linux and Redis. "make chaos" and "make crash-loop" run the random ones for longer.
+// Linux, user namespaces and Redis. "make chaos" and "make crash-loop" run the random ones for longer.
 //
 // The folders fencing, noisy and trackrecord need other tools or an idle machine, so each has its own make target.
 package faults

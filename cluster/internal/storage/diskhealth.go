@@ -26,7 +26,7 @@ type diskOp int
 
 const (
 	opAppend     diskOp = iota // appending entries to the log
-	opReserve                  // allocating the spare segment
+	opReserve                  // reserving space for the log
 	opTerm                     // saving the term or the vote
 	opLowerBound               // saving the log's lower bound
 	numDiskOps

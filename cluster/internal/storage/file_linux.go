@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"math"
 	"os"
 	"syscall"
 
@@ -37,4 +38,18 @@ func dataEnd(f *os.File, size int64) int64 {
 			return size
 		}
 	}
+}
+
+// freeSpace returns the bytes that are available on the volume of dir, or math.MaxInt64 if that is unknown.
+func freeSpace(dir string) int64 {
+	var stat unix.Statfs_t
+	if err := unix.Statfs(dir, &stat); err != nil || stat.Blocks == 0 {
+		return math.MaxInt64
+	}
+	return int64(min(stat.Bavail*uint64(stat.Frsize), math.MaxInt64))
+}
+
+// deallocate turns a range of f into a hole, if the file system can. The size of f stays the same.
+func deallocate(f *os.File, start, end int64) {
+	_ = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, start, end-start)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrNoSpace reports that entries were rejected before any of them was written or replicated.
-var ErrNoSpace = errors.New("cannot allocate the next log segment")
+var ErrNoSpace = errors.New("cannot reserve space for the log")
 
 // logStore is the log as Raft sees it.
 type logStore struct {

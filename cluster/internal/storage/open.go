@@ -159,6 +159,7 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	}
 	s.reserve = files.reserve
 	list := &segmentList{files: files}
+	s.segments = list
 	s.files = append(s.files, list)
 
 	// Verify first, so that a damaged directory is left as it is.
@@ -174,6 +175,11 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 			"last_index", scan.last, "bytes", scan.tail.tornBytes)
 	}
 
+	// Free space before anything needs some.
+	if err := errors.Join(files.removeSpare(), removePartialSnapshots(s.dir, "")); err != nil {
+		return fmt.Errorf("clean up data directory: %w", err)
+	}
+
 	log, err := openWAL(list, scan, []byte(s.Identity.Get().LogSalt), opts.LibraryLogger)
 	if err != nil {
 		return fmt.Errorf("open log: %w", err)
@@ -184,6 +190,9 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	if err := s.cleanUp(scan, snapshot); err != nil {
 		return fmt.Errorf("clean up data directory: %w", err)
 	}
+
+	// If the log has filled the volume, it still needs room for the election that must precede a snapshot.
+	files.keepFree = min(minFreeBytes, freeSpace(files.dir)/2)
 	return nil
 }
 
@@ -245,8 +254,5 @@ func (s *Store) cleanUp(scan logScan, snapshot raft.SnapshotMeta) error {
 			return err
 		}
 	}
-	if err := s.finishInterruptedInstall(scan, snapshot); err != nil {
-		return err
-	}
-	return removePartialSnapshots(s.dir, "")
+	return s.finishInterruptedInstall(scan, snapshot)
 }

@@ -2,10 +2,12 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/segment"
@@ -15,52 +17,71 @@ import (
 const (
 	defaultSegmentBytes = 64 << 20
 	spareFile           = "spare"
+	// minFreeBytes is the space that the log leaves for the term, the list of segments and a small snapshot.
+	minFreeBytes = 4 << 20
 )
 
 // allocatedSize is the file size of a segment until it is closed. It includes space for the write that crosses the size
 // limit and for the index that seals the segment.
 func allocatedSize(limit uint32) int64 { return int64(limit + limit/8) }
 
-// segmentFS is raft-wal's file system. It keeps one preallocated spare segment, like etcd's file pipeline.
+// segmentFS is raft-wal's file system. It keeps one preallocated spare segment, like etcd's file pipeline, so that the
+// log can go on when something else fills the volume.
 //
-// raft-wal must never run into a full disk: once it fails to seal a segment or to create the next one, it rejects all
-// writes, even after space has been freed. So logStore calls reserve before each write, and rejects the write itself
-// if the spare cannot be allocated.
+// The log must not depend on the spare, because it cannot shrink without writing: a node that has restarted needs a new
+// entry before it can take a snapshot, and deleting the whole log starts a new segment. So on a volume with little
+// space, segments are sparse files, which take only what is written to them.
 type segmentFS struct {
 	walfs.FS
 	dir          string
 	segmentBytes uint32
+	keepFree     int64 // without a spare, writes are rejected unless more bytes than this are free
 
 	mu        sync.Mutex
-	haveSpare bool // this process has allocated and fsynced the spare
+	haveSpare bool // this process has allocated the spare
 }
 
-// reserve ensures that the spare exists. One is enough, because a write never fills a whole segment.
+// nearlyFull reports whether the volume has no room for another segment.
+func (f *segmentFS) nearlyFull() bool { return freeSpace(f.dir) < allocatedSize(f.segmentBytes) }
+
+// reserve returns an error unless there is space for the next write.
 func (f *segmentFS) reserve() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.reserveLocked()
+	if err := f.allocateSpare(); err != nil {
+		return err
+	}
+
+	// One spare is enough, because a write never fills a whole segment.
+	if !f.haveSpare && freeSpace(f.dir) <= f.keepFree {
+		return fmt.Errorf("%s: %w", f.dir, syscall.ENOSPC)
+	}
+	return nil
 }
 
-func (f *segmentFS) reserveLocked() error {
-	if f.haveSpare {
+// allocateSpare creates the spare, if that leaves as much space again for snapshots. The caller holds mu.
+func (f *segmentFS) allocateSpare() error {
+	size := allocatedSize(f.segmentBytes)
+	if f.haveSpare || freeSpace(f.dir) < 2*size {
 		return nil
 	}
-	path := filepath.Join(f.dir, spareFile)
-	// A spare from an earlier process may be only partly allocated.
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	file, err := f.Create(f.dir, spareFile, uint64(allocatedSize(f.segmentBytes)))
+
+	file, err := f.Create(f.dir, spareFile, uint64(size))
 	if err != nil {
-		_ = os.Remove(path) // frees a partial allocation, if there is one
-		return err
-	}
-	if err := syncAndClose(file); err != nil {
+		_ = f.removeSpare() // frees a partial allocation, if there is one
 		return err
 	}
 	f.haveSpare = true
-	return nil
+	return file.Close()
+}
+
+// removeSpare deletes a spare that may be only partly allocated, if there is one.
+func (f *segmentFS) removeSpare() error {
+	err := os.Remove(filepath.Join(f.dir, spareFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 // ensure durably turns the spare into the named segment, unless that segment exists.
@@ -76,13 +97,23 @@ func (f *segmentFS) ensure(name string) error {
 		return err
 	}
 
-	if err := f.reserveLocked(); err != nil {
+	// If the spare cannot be allocated, or somebody has deleted it, a sparse file takes its place.
+	_ = f.allocateSpare()
+	spare, err := os.OpenFile(filepath.Join(f.dir, spareFile), os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	if err := spare.Truncate(allocatedSize(f.segmentBytes)); err != nil {
+		return errors.Join(err, spare.Close())
+	}
+	if err := syncAndClose(spare); err != nil {
+		return err
+	}
+
+	if err := os.Rename(spare.Name(), path); err != nil {
 		return err
 	}
 	f.haveSpare = false
-	if err := os.Rename(filepath.Join(f.dir, spareFile), path); err != nil {
-		return err
-	}
 	return syncDir(f.dir)
 }
 

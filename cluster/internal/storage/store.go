@@ -43,6 +43,7 @@ type Store struct {
 	Snapshots raft.SnapshotStore
 
 	dir      string
+	segments *segmentList // nil in a simulation
 	parallel *parallelLog
 	reserve  func() error // allocates disk space for the next write to the log
 	bound    lowerBound
@@ -135,6 +136,15 @@ func (s *Store) Stall() time.Duration { return s.health.stall() }
 
 // Latency is like Stall, but at least the duration of the last finished write.
 func (s *Store) Latency() time.Duration { return s.health.latency() }
+
+// NeedsCompaction reports whether the volume is nearly full, and deleting the entries up to index would free a segment.
+func (s *Store) NeedsCompaction(index uint64) bool {
+	if s.segments == nil {
+		return false
+	}
+	end := s.segments.oldestEnd.Load()
+	return end > 0 && end <= index && s.segments.files.nearlyFull()
+}
 
 // HasState reports whether there is a term, a log entry or a snapshot. If so, the directory belongs to
 // its cluster permanently.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -34,7 +35,7 @@ type wal struct {
 
 // openWAL repairs and opens a log that has passed the integrity check.
 func openWAL(list *segmentList, scan logScan, salt []byte, logger hclog.Logger) (*wal, error) {
-	list.trimClosed(scan.state)
+	list.committed(scan.state)
 	if err := list.repairTail(scan); err != nil {
 		return nil, err
 	}
@@ -85,6 +86,8 @@ func (w *wal) GetLog(index uint64, entry *raft.Log) error {
 type segmentList struct {
 	metadb.BoltMetaDB
 	files *segmentFS
+
+	oldestEnd atomic.Uint64 // last entry of the first segment, or 0 unless that is closed
 }
 
 // CommitState implements types.MetaStore.
@@ -96,15 +99,20 @@ func (l *segmentList) CommitState(state types.PersistentState) error {
 	if err := l.BoltMetaDB.CommitState(state); err != nil {
 		return err
 	}
-	l.trimClosed(state)
+	l.committed(state)
 	return nil
 }
 
-// trimClosed gives back the unused space of all segments but the last. raft-wal closes a segment whenever Raft replaces
-// the end of the log, so each deposed leader leaves one behind that may be almost empty.
-//
-// The state must be durable, because the integrity check takes a short last segment for damage.
-func (l *segmentList) trimClosed(state types.PersistentState) {
+// committed gives back the unused space of all segments but the last, and updates oldestEnd. The state must be durable,
+// because the integrity check takes a short last segment for damage.
+func (l *segmentList) committed(state types.PersistentState) {
+	if len(state.Segments) == 0 {
+		return
+	}
+	l.oldestEnd.Store(state.Segments[0].MaxIndex)
+
+	// raft-wal closes a segment whenever Raft replaces the end of the log, so each deposed leader leaves one behind
+	// that may be almost empty.
 	for _, info := range state.Segments {
 		if isClosed(info) {
 			_ = l.files.trim(info) // a failure costs only space, and the next call tries again
@@ -139,11 +147,15 @@ func (l *segmentList) repairTail(scan logScan) error {
 	return l.addSegment(state, scan.tail.next)
 }
 
-// eraseTornWrite overwrites what follows the last complete batch of a segment with zeros.
+// eraseTornWrite overwrites what follows the last complete batch of a segment with zeros. If the volume is nearly full,
+// it also gives back the space that is allocated there.
 func (l *segmentList) eraseTornWrite(info types.SegmentInfo, scan segmentScan) error {
 	f, err := openSegment(l.files.dir, segment.FileName(info))
 	if err != nil {
 		return err
+	}
+	if l.files.nearlyFull() {
+		deallocate(f.File, scan.end, f.size)
 	}
 	if _, err := f.File.WriteAt(make([]byte, scan.tornBytes), scan.end); err != nil {
 		return errors.Join(err, f.Close())

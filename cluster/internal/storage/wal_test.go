@@ -94,7 +94,7 @@ func TestDamageBeforeTruncation(t *testing.T) {
 	}
 }
 
-func TestWriteNeedsSpareSegment(t *testing.T) {
+func TestWriteIsRejectedIfAllocationFails(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
 	spare := filepath.Join(s.dir, walDir, spareFile)
@@ -126,4 +126,13 @@ func TestFailedRotationIsFatal(t *testing.T) {
 
 	must(t, os.Rename(dir+".away", dir), s.Close())
 	wantUsable(t, s.dir, entries(2, 1, 260))
+}
+
+func TestLogGoesOnAfterSpareIsDeleted(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	write(t, s, 2, 1, 2)
+	must(t, os.Remove(filepath.Join(s.dir, walDir, spareFile)))
+	write(t, s, 2, 3, 600)
+	wantUsable(t, crashCopy(t, s), entries(2, 1, 600))
 }
