@@ -85,6 +85,7 @@ func runRound(t *testing.T, cfg round) {
 	r.drain()
 	stopWatchers()
 	watchers.Wait()
+	checkDiskUsage(t, cluster.Nodes)
 	r.verifyRate()
 	r.verify()
 }
@@ -153,6 +154,7 @@ func (r *runner) injectFaults() {
 		desc, down := inject(r)
 		r.cluster.Network.Heal()
 		r.history.AddFault(history.Fault{From: start, To: r.history.Now(), Description: desc, Down: down})
+		checkDiskUsage(r.T, r.cluster.Nodes)
 		if r.Failed() {
 			return
 		}
