@@ -39,8 +39,8 @@ type RaftConfig struct {
 
 // RaftTransport is raft.NetworkTransport on the connections of a Network.
 //
-// hashicorp/raft dials by address alone. If a member's disk is wiped, a new node answers at that address and would
-// vote under the old member's ID. RaftTransport therefore passes the expected node ID to RaftConfig.Dial, which
+// hashicorp/raft dials by address alone. If a member's disk is wiped, a new node answers at that address, and must not
+// be taken for the old member. RaftTransport therefore passes the expected node ID to RaftConfig.Dial, which
 // rejects any other node.
 type RaftTransport struct {
 	*raft.NetworkTransport

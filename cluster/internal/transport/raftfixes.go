@@ -21,7 +21,7 @@ const returnPollInterval = 20 * time.Millisecond
 //
 // A follower may commit only up to the last entry of the request (Raft paper, figure 2, AppendEntries step 5).
 // hashicorp/raft 1.7.3 commits up to the end of the follower's log instead, which can include entries of a
-// deposed leader that are about to be overwritten. The follower would apply them and diverge.
+// deposed leader that are about to be overwritten. TestPlainRaftAppliesUnmatchedEntries shows that it applies them.
 func WithSafeCommit(args *raft.AppendEntriesRequest, limitCommit func(index uint64) uint64) *raft.AppendEntriesRequest {
 	lastInRequest := args.PrevLogEntry + uint64(len(args.Entries))
 	safe := *args
@@ -80,8 +80,8 @@ func (s *staleTerms) skipCheck(id raft.ServerID, args *raft.AppendEntriesRequest
 func (s *staleTerms) forget(id raft.ServerID) { s.byFollower.Delete(id) }
 
 // SetHeartbeatHandler implements raft.Transport. It disables the fast path for heartbeats, because a
-// heartbeat that overtakes entries can make logs diverge (hashicorp/raft#695). The price is that a follower
-// answers no heartbeats while it installs a snapshot.
+// heartbeat that overtakes entries is reported to make logs diverge (hashicorp/raft#695). The price is that a
+// follower answers no heartbeats while it installs a snapshot.
 func (*RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // awaitReturn blocks while a follower cannot be dialed. The heartbeats must not call it, because they notice the return.
