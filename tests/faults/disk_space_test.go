@@ -177,17 +177,18 @@ func TestFollowerInstallsSnapshotWithoutRoomForASegment(t *testing.T) {
 	cluster.AwaitMembers(3)
 	small.Kill()
 
-	leader := cluster.Leader()
-	for _, n := range cluster.Without(small) {
-		c := n.Dial()
-		for range 600 { // more entries than a snapshot leaves in the log
-			c.MustDo("SEM.ACQUIRE", "lock", "CAPACITY", 1)
-		}
-		c.MustDo("SEM.NODE", "SNAPSHOT")
+	// Until a restart, raft-wal still serves the entries that a snapshot has deleted from its current segment.
+	noError(t, growLog(cluster.Leader(), 30))
+	others := cluster.Without(small)
+	for _, n := range others {
+		n.AwaitCatchUp(cluster.Leader())
+		n.Dial().Want("OK", "SEM.NODE", "SNAPSHOT")
 	}
+	others.Kill()
+	others.Start()
 
 	small.Start()
-	small.AwaitCatchUp(leader)
+	small.AwaitCatchUp(others[0])
 	if installed, err := os.ReadDir(filepath.Join(small.DataDir, "snapshots")); len(installed) == 0 {
 		t.Errorf("the follower has caught up without a snapshot (%v)", err)
 	}
