@@ -206,7 +206,7 @@ func (c *Client) Delete(ctx context.Context, name string, force bool) (bool, err
 	return existed, err
 }
 
-// AnyToken makes Release and Renew apply to the grant that the holder has now, whatever its token.
+// AnyToken makes Release and Renew apply to the grant that the holder has now, whatever its fencing token.
 // It is not zero, so that an unset variable never matches.
 const AnyToken int64 = -1 << 63
 
@@ -230,7 +230,7 @@ const (
 // ReleaseOptions are the optional arguments of Release.
 type ReleaseOptions struct {
 	// Force says that the grant is taken away from its holder. The server's event log records that as "released by force".
-	// The token still has to match.
+	// The fencing token still has to match.
 	Force bool
 
 	// Cost, if not nil, replaces the estimate of the grant, as [Permit.Settle] does. Only the release that removes the grant
@@ -241,7 +241,7 @@ type ReleaseOptions struct {
 // Release releases a grant by its holder ID, for example after [Permit.Detach]. If you have the Permit, use
 // [Permit.Release].
 //
-// With AnyToken, Release first looks the token up among the holders, so that a delayed copy of the request cannot release
+// With AnyToken, Release first looks the fencing token up among the holders, so that a delayed copy of the request cannot release
 // a later grant. If the user may not list them, the release names no token, and is not repeated after a lost reply.
 func (c *Client) Release(ctx context.Context, name, holder string, token int64, options ReleaseOptions) (Removal, error) {
 	if token == AnyToken {

@@ -23,7 +23,7 @@ type Info struct {
 
 	FencingRows int64 // rows that a fencing table needs, one per slot; see docs/guides/fencing.md
 	LastToken   int64 // the latest fencing token
-	MinToken    int64 // all later tokens are greater
+	MinToken    int64 // all later fencing tokens are greater
 
 	WaitReason      WaitReason // why the waiters wait
 	BudgetAvailable int64      // tokens in the budget; negative in debt, and 0 without a budget

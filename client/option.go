@@ -76,7 +76,7 @@ func HolderPrefix(prefix string) Option { return func(r *request) { r.holderPref
 func Exclusive() Option { return func(r *request) { r.exclusive = true } }
 
 // Takeover takes the permit from a process that holds it under the same Holder. That process loses the
-// permit, and this one gets it with a new token and lease. It is the FRESH option of SEM.ACQUIRE.
+// permit, and this one gets it with a new fencing token and lease. It is the FRESH option of SEM.ACQUIRE.
 //
 // If Acquire fails or is canceled, it does not release a permit that it may have got, because the other process
 // may still be working. That permit stays held until its lease ends.

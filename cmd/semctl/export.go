@@ -24,7 +24,7 @@ func newExportCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export [PATTERN]",
 		Short: "Write the settings of semaphores as YAML",
-		Long: `Write the capacity, the settings, the group overrides and the token floor of
+		Long: `Write the capacity, the settings, the group overrides and the min-token of
 all semaphores, or of those whose names match a glob pattern. semctl apply
 reads the result. Holders, waiters and pauses are not exported.
 

@@ -33,7 +33,7 @@ func permitCommands() []*Spec {
 			Summary: "Returns a holder's position in the wait queue of its group.",
 			Reply:   "1 for the first waiter, or 0 if it is not waiting."},
 		{Name: "sem.check", Usage: "key holder token", Flags: Readonly | Fast, parse: parseCheck,
-			Summary: "Checks whether the grant with this token is still held.",
+			Summary: "Checks whether the grant with this fencing token is still held.",
 			Reply:   "1 or 0."},
 	}
 }

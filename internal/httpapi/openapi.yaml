@@ -183,7 +183,7 @@ paths:
                 wait_ms: {type: integer, format: int64, description: "How long to wait in the queue."}
                 capacity: {type: integer, format: int64, description: "The most permits that may be in use, unless an operator has set the capacity. Creates the semaphore if it does not exist."}
                 label: {type: string}
-                fresh: {type: boolean, description: "Reissues an existing grant with a new token, unless the request names the owner of that grant."}
+                fresh: {type: boolean, description: "Reissues an existing grant with a new fencing token, unless the request names the owner of that grant."}
                 group: {type: string}
                 priority_ms: {type: integer, format: int64}
                 max_waiters: {type: integer, format: int64}
@@ -624,7 +624,7 @@ components:
         lost_node_waiters: {type: integer, format: int64, description: "Waiters whose node has stopped or failed."}
         next_expiry_ms: {type: integer, format: int64, description: "Until the next lease expires, or -1."}
         last_token: {type: integer, format: int64}
-        min_token: {type: integer, format: int64, description: "All later tokens are greater."}
+        min_token: {type: integer, format: int64, description: "All later fencing tokens are greater."}
         fencing_rows: {type: integer, format: int64, description: "Rows that a fencing table needs."}
         budget_available: {type: integer, format: int64, description: "Negative in debt, and 0 without a budget."}
         revision: {type: integer, format: int64, description: "Identifies the latest change of a setting or a pause."}
