@@ -10,7 +10,7 @@ import (
 
 const (
 	// maxRowsInProgress limits the rows of the listings that the server is fetching and encoding, over all connections.
-	// The buffer limit cannot cover them, because their size is not known yet. The limit also keeps listings from crowding
+	// The buffer limit cannot cover them, because their size is not known yet. This one also keeps listings from crowding
 	// out other requests in the backend.
 	maxRowsInProgress = 4 * semaphore.MaxCount
 	// listingQueueTimeout is how long a listing waits in the queue.
