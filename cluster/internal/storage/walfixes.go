@@ -1,8 +1,7 @@
 package storage
 
-// This file works around three defects of raft-wal 0.4.0. Version 0.4.1 fixes them (pull requests 32 and 33). To
-// upgrade, revert the commit that added this file. If logs of 0.4.0 must stay readable, keep segmentFiler.Open and the
-// integrity check, which accept a closed segment without an index.
+// This file works around three defects of raft-wal 0.4.0. Version 0.4.1 fixes them (pull requests 32 and 33).
+// RELEASING.md has the steps of the upgrade.
 //
 //   - A failed write leaves its entries in the segment's writer, which then rejects or misplaces all later ones.
 //   - Deleting the end of the log closes a segment without its index, so its entries cannot be read after a restart.
