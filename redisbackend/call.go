@@ -55,9 +55,20 @@ func (w *worker) startCall() {
 	w.callWanted = false
 	w.call.Number = w.env.sequence.Add(1)
 	w.call.Acknowledged = 0
-	if len(w.waiters) > 0 {
+	if w.hasQueuedWaiters() {
 		w.call.Acknowledged = w.acknowledged
 	}
+}
+
+// hasQueuedWaiters reports whether the worker relies on Redis to remember a waiter. It does not after a resync. So the
+// next call is executed, even if Redis has forgotten this server once more.
+func (w *worker) hasQueuedWaiters() bool {
+	for _, o := range w.waiters {
+		if o.wait.queued {
+			return true
+		}
+	}
+	return false
 }
 
 // takeOps moves the ops of the next call to inFlight. Cleanup ops go first, so that later requests see their effect.

@@ -101,12 +101,25 @@ func TestRedisModeRedisClusterThatIsDownMakesServerUnready(t *testing.T) {
 	retry(c, "SEM.CREATE", "k", 1)
 }
 
+// With a volatile policy, a full Redis evicts every key that has an expiry before it runs the next command.
 func TestRedisModeOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
 	t.Parallel()
-	r := redisd.Run(t)
+	for _, policy := range []string{"noeviction", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"} {
+		t.Run(policy, func(t *testing.T) {
+			t.Parallel()
+			checkFullRedis(t, redisd.Run(t, "--maxmemory-policy", policy))
+		})
+	}
+}
+
+func checkFullRedis(t *testing.T, r *redisd.Server) {
 	lock := newHeldLock(t, r.URL())
 	c := lock.holder
 	c.Acquire("other", "CAPACITY", 2, "HOLDER", "x", "LEASE", forever)
+	c.Want("OK", "SEM.CREATE", "closed", 0)
+	remoteWaiter := testserver.StartRedisMode(t, r.URL()).Dial()
+	remoteWaiter.MustSend("SEM.ACQUIRE", "closed", "WAIT", forever)
+	c.AwaitWaiters("closed", 1)
 
 	r.MustDo(t, "CONFIG", "SET", "maxmemory", 1)
 	for _, command := range [][]any{
@@ -121,7 +134,13 @@ func TestRedisModeOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
 	c.Want(1, "SEM.RELEASE", "other", "x")
 	noError(t, c.CheckUsage("other", 0, 2, 0))
 
+	c.Want(forever, "SEM.RENEW", "k", "a")
 	lock.handOver()
+
+	// What a delete leaves for the other server has an expiry too.
+	c.Want(1, "SEM.DELETE", "closed")
+	remoteWaiter.WantError("NOSEM")
+
 	wantLogged(t, lock.server, "Redis is out of memory")
 	awaitReady(c)
 

@@ -27,8 +27,8 @@ type Call struct {
 	Deadline int64
 	// TokenFloor is the highest token that the server has seen. New tokens exceed it even if Redis lost data.
 	TokenFloor int64
-	// Acknowledged is the number of the last answered call if the server has waiters, and 0 otherwise. It makes
-	// the call a heartbeat, and lets Redis notice that it has lost writes.
+	// Acknowledged is the number of the last answered call if the server has queued waiters, and 0 otherwise. It
+	// makes the call a heartbeat, and lets Redis notice that it has lost writes.
 	Acknowledged uint64
 	// OutOfMemory selects the function that Redis runs even above maxmemory.
 	OutOfMemory bool

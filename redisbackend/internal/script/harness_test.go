@@ -128,7 +128,11 @@ func (s *server) do(requests ...any) []Result {
 	if s.reply, err = s.send(s.nextCall(requests...)); err != nil {
 		s.Fatal(err)
 	}
-	s.waiting = s.waiting || s.reply.Config != nil
+	for _, result := range s.reply.Results {
+		if _, queued := result.Value.(Queued); queued {
+			s.waiting = true
+		}
+	}
 	return s.reply.Results
 }
 

@@ -7,7 +7,8 @@
 -- A call loads the semaphore, does the housekeeping, delivers the caller's events, executes the operations, and
 -- stores the changes. Redis has no rollback, so most writes wait for that last step.
 --
--- Keys.reply is a String with the reply to the caller's last call. It expires soon.
+-- Keys.reply is a String with the reply to the caller's last call. It expires soon, so a full Redis may evict it
+-- after every call. Nothing may depend on it, except that a second copy of a call is not executed.
 
 -- OPERATIONS maps the field op of a request to its function. The function takes the request, a table with the fields
 -- that its comment names. It returns its result, as the arguments of Reply.add. It returns 'deferred' instead if it
@@ -221,20 +222,20 @@ local function report_status(timer_ms)
   report_schedule(timer_ms)
 end
 
--- may_have_lost_waiters reports whether the caller has to queue its waiters again. last_number is the caller's last
--- call as Redis remembers it.
-local function may_have_lost_waiters(last_number)
-  -- The two disagree about the last call if Redis has lost writes, or the caller has given up on a reply.
-  if last_number ~= Call.acknowledged then
+-- may_have_lost_waiters reports whether the caller has to queue its waiters again.
+local function may_have_lost_waiters()
+  local caller = Servers.caller()
+  if not caller or caller.evicted then
     return true
   end
-  local caller = Servers.caller()
-  return not caller or caller.evicted
+
+  -- The two disagree about the last call if Redis has lost writes, or the caller has missed a reply.
+  return caller.last_call ~= Call.acknowledged
 end
 
 -- execute runs a call for the first time, and returns its encoded reply.
-local function execute(last_number)
-  -- A server with waiters sends the number of its last answered call in acknowledged. Other servers send 0.
+local function execute()
+  -- A server with queued waiters sends the number of its last answered call in acknowledged. Other servers send 0.
   local caller_has_waiters = Call.acknowledged > 0
   load()
 
@@ -242,15 +243,15 @@ local function execute(last_number)
     Servers.extend_heartbeats()
   end
   Housekeeping.run()
+
+  local resync = caller_has_waiters and may_have_lost_waiters()
   if Servers.in_use then
     Servers.deliver_outbox()
   end
-
-  local resync = false
   if caller_has_waiters then
-    resync = may_have_lost_waiters(last_number)
     Servers.heartbeat()
   end
+
   if resync then
     Reply.add('resync', true) -- run nothing, or a new acquire could overtake the waiters that are coming back
   else
@@ -294,7 +295,7 @@ local function execute_once(arguments, out_of_memory)
     return redis.error_reply('ERR ' .. Keys.meta .. ' has a format that this version of semserver cannot read')
   end
 
-  local reply = execute(last_number)
+  local reply = execute()
 
   -- A new expiry doubles the cost of the SET, so only the first call in each second sets one.
   local second_began_at = Call.now - Call.now % 1000

@@ -75,7 +75,7 @@ func TestPositionIsKeptForFiveSeconds(t *testing.T) {
 
 func TestLostStateCausesAResync(t *testing.T) {
 	for _, damage := range [][]any{
-		{"FLUSHALL"}, {"DEL", "k:meta"}, {"DEL", "k:queue"}, {"DEL", "k:waiters"}, {"DEL", "k:servers"}, {"DEL", "k:reply:a"},
+		{"FLUSHALL"}, {"DEL", "k:meta"}, {"DEL", "k:queue"}, {"DEL", "k:waiters"}, {"DEL", "k:servers"},
 	} {
 		t.Run(fmt.Sprint(damage), func(t *testing.T) {
 			a, _ := setup(t, 0)
@@ -88,6 +88,22 @@ func TestLostStateCausesAResync(t *testing.T) {
 			a.want("nil Queued !x@0 {1 1 0}", Recreate{config}, waiter, semaphore.Resize{Capacity: semaphore.SomeInt(1)})
 		})
 	}
+}
+
+func TestEvictedReplyCausesAResyncOnlyIfTheServerHasMissedIt(t *testing.T) {
+	a, b := setup(t, 1)
+	a.want("x@0 Queued", acquire("x"), wait("y"))
+	waiter := a.call.Ops[1]
+	a.raw("DEL", "k:reply:a")
+	a.want("30000", semaphore.Renew{Holder: "x"})
+
+	b.want("1", release("x"))
+	a.want("!y@0")
+	a.raw("DEL", "k:reply:a")
+	repeated, err := a.send(a.call)
+	a.equal(err, nil)
+	a.equal(repeated.Resync, true)
+	a.want("y@0", waiter)
 }
 
 func TestWaitersOfALostSemaphoreAreQueuedAgainInItsSuccessor(t *testing.T) {

@@ -7,6 +7,7 @@
 --
 --   id
 --   heartbeat_at  its last call with waiters
+--   last_call     the number of its last call that had waiters or fetched events
 --   evicted       it was silent for too long, so its waiters become absent
 --   outbox        its packed events, as a list of chunks for table.concat
 --   outbox_work   what it costs to deliver these events, in the units of work.lua
@@ -32,14 +33,21 @@ Servers.TIMEOUT_MS = 2000
 -- its server ends. The server is then about to fetch it, or will soon be evicted.
 local MAX_OUTBOX_WORK = 4000
 
-local RECORD = '<dBd'        -- heartbeat_at, evicted, outbox_work; the events follow
+local RECORD = '<ddBd'       -- heartbeat_at, last_call, evicted, outbox_work; the events follow
 local EVENT = '<Hc0dBc0Hc0'  -- member, ticket, kind, detail
 
 local cache -- ID -> server, or false if it has no record
 
 local function decode(id, record)
-  local heartbeat_at, evicted, outbox_work, outbox_offset = struct.unpack(RECORD, record)
-  local server = {id = id, heartbeat_at = heartbeat_at, evicted = evicted == 1, outbox = {}, outbox_work = outbox_work}
+  local heartbeat_at, last_call, evicted, outbox_work, outbox_offset = struct.unpack(RECORD, record)
+  local server = {
+    id = id,
+    heartbeat_at = heartbeat_at,
+    last_call = last_call,
+    evicted = evicted == 1,
+    outbox = {},
+    outbox_work = outbox_work,
+  }
   if outbox_offset <= #record then
     server.outbox[1] = string.sub(record, outbox_offset)
   end
@@ -47,7 +55,8 @@ local function decode(id, record)
 end
 
 local function encode(server)
-  local fields = struct.pack(RECORD, server.heartbeat_at, server.evicted and 1 or 0, server.outbox_work)
+  local evicted = server.evicted and 1 or 0
+  local fields = struct.pack(RECORD, server.heartbeat_at, server.last_call, evicted, server.outbox_work)
   return fields .. table.concat(server.outbox)
 end
 
@@ -113,7 +122,15 @@ end
 -- heartbeat records that the caller is alive and has waiters. Its outbox must have been delivered.
 function Servers.heartbeat()
   local id = Call.caller.id
-  cache[id] = {id = id, heartbeat_at = Call.now, evicted = false, outbox = {}, outbox_work = 0, changed = true}
+  cache[id] = {
+    id = id,
+    heartbeat_at = Call.now,
+    last_call = Call.number,
+    evicted = false,
+    outbox = {},
+    outbox_work = 0,
+    changed = true,
+  }
   Sem.queue_due_at = Call.now + Servers.TIMEOUT_MS
   Servers.in_use = true
 end
@@ -211,6 +228,7 @@ function Servers.deliver_outbox()
   for _, event in ipairs(events(caller)) do
     deliver(event.member, event.ticket, event.kind, event.detail)
   end
+  caller.last_call = Call.number
   caller.outbox = {}
   caller.outbox_work = 0
   caller.changed = true
