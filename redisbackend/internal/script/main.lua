@@ -239,7 +239,7 @@ local function execute()
   local caller_has_waiters = Call.acknowledged > 0
   load()
 
-  if caller_has_waiters then
+  if Servers.in_use then
     Servers.extend_heartbeats()
   end
   Housekeeping.run()

@@ -56,8 +56,10 @@ func TestGrantThatWasClaimedElsewhereSurvivesItsServer(t *testing.T) {
 	a, b := setup(t, 1)
 	b.want("x@0 Queued", acquire("x"), wait("y"))
 	a.want("1 y@0", release("x"), acquire("y"))
-	a.advance(3 * time.Second)
-	a.want("nil", acquire("z"))
+	for range 2 {
+		a.advance(3 * time.Second)
+		a.want("nil", acquire("z"))
+	}
 }
 
 func TestPositionIsKeptForFiveSeconds(t *testing.T) {
@@ -151,8 +153,10 @@ func TestTombstoneLastsUntilTheClockPassesItsToken(t *testing.T) {
 func TestAuditFindsAServerRecordFromBeforeTheCreate(t *testing.T) {
 	a, b := setup(t, 0)
 	a.want("Queued !Deleted 1 nil", wait("x"), semaphore.Delete{}, semaphore.Create{})
-	b.advance(3 * time.Second)
-	b.want("0", Maintain{})
+	for range 2 {
+		b.advance(3 * time.Second)
+		b.want("0", Maintain{})
+	}
 	b.equal(b.raw("EXISTS", "k:servers"), int64(0))
 }
 
@@ -185,12 +189,32 @@ func TestLongQueueIsProcessedOverSeveralCalls(t *testing.T) {
 }
 
 func TestRedisOutageEvictsNoServer(t *testing.T) {
+	for name, earlier := range map[string][]any{
+		"first caller has waiters": {wait("second")},
+		"first caller has none":    {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := setup(t, 1)
+			b.want("x@0 Queued", acquire("x"), wait("first"))
+			a.advance(500 * time.Millisecond)
+			a.do(earlier...)
+
+			a.advance(3 * time.Second)
+			a.want("1 nil", release("x"), acquire("newcomer"))
+			a.advance(time.Second)
+			a.want("nil", acquire("newcomer"))
+			b.want("!first@0")
+		})
+	}
+}
+
+func TestRareCallsEvictADeadServer(t *testing.T) {
 	a, b := setup(t, 1)
-	b.want("x@0 Queued", acquire("x"), wait("first"))
-	a.want("Queued", wait("second"))
+	b.want("x@0 Queued", acquire("x"), wait("lost"))
 	a.advance(10 * time.Second)
 	a.want("1", release("x"))
-	b.want("!first@0")
+	a.advance(10 * time.Second)
+	a.want("y@0", acquire("y"))
 }
 
 func TestRevokedGrantOfAReturningHolderKeepsItsPosition(t *testing.T) {

@@ -29,6 +29,9 @@ local Servers = {
 -- TIMEOUT_MS is how long a server may be silent. It calls twice a second while it has waiters.
 Servers.TIMEOUT_MS = 2000
 
+-- After LATE_MS of silence, a server has missed a heartbeat.
+local LATE_MS = Servers.TIMEOUT_MS / 2
+
 -- An outbox is written, delivered and revoked as a whole, so its size is limited. While it is full, no further wait of
 -- its server ends. The server is then about to fetch it, or will soon be evicted.
 local MAX_OUTBOX_WORK = 4000
@@ -135,23 +138,27 @@ function Servers.heartbeat()
   Servers.in_use = true
 end
 
--- extend_heartbeats prevents evictions after an outage of Redis. The caller is evidently alive, so it is never
--- evicted by its own call. If it was silent for more than half the timeout, Redis may have been unreachable for all
--- servers, so the others get the excess as extra time.
+-- extend_heartbeats prevents evictions after an outage of Redis. It must run before the housekeeping.
+--
+-- If nobody has called for a while, Redis may have stalled, so the silence of a server proves nothing. Each server that
+-- was on time at the last call gets half the timeout from now. It then counts as late, so a dead server gets no second
+-- extension, however rare the calls are.
 function Servers.extend_heartbeats()
-  local caller = Servers.caller()
-  if not caller then
-    return
-  end
-  local outage_ms = Call.now - caller.heartbeat_at - Servers.TIMEOUT_MS / 2
-  caller.heartbeat_at = Call.now
-  if outage_ms <= 0 then
-    return
+  -- Every call sets last_used_at while there is a waiter or a holder. Without those, an eviction does no harm.
+  local last_call_at = math.max(Sem.last_used_at, Sem.last_audit_at)
+  if Sem.exists and Call.now - last_call_at > LATE_MS then
+    for _, server in ipairs(Servers.all()) do
+      if last_call_at - server.heartbeat_at < LATE_MS then
+        server.heartbeat_at = Call.now - LATE_MS
+        server.changed = true
+      end
+    end
   end
 
-  for _, server in ipairs(Servers.all()) do
-    server.heartbeat_at = math.min(Call.now, server.heartbeat_at + outage_ms)
-    server.changed = true
+  -- A caller with waiters is evidently alive, so its own call never evicts it.
+  local caller = Call.acknowledged > 0 and Servers.caller()
+  if caller then
+    caller.heartbeat_at = Call.now
   end
 end
 

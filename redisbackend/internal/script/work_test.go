@@ -171,6 +171,8 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		}},
 		{"server dies with undelivered grants", queueAtB, func(a, _ *server) {
 			a.complete(semaphore.Resize{Capacity: semaphore.SomeInt(many)})
+			a.advance(time.Second)
+			a.do() // shows that Redis has not stalled
 			for range 2 {
 				a.advance(6 * time.Second)
 				a.complete(Maintain{})
