@@ -141,13 +141,11 @@ func TestServerRecordExpiresWithAnUnchangedTombstone(t *testing.T) {
 	}
 }
 
-func TestTombstoneLastsUntilTheClockPassesItsToken(t *testing.T) {
-	const ahead = 50 * 365 * 24 * time.Hour
+// A full Redis can evict a key that has an expiry.
+func TestTombstoneWithTokensAheadOfTheClockHasNoExpiry(t *testing.T) {
 	a, _ := setup(t, 0)
-	a.want("nil 1", semaphore.Create{MinToken: a.now.Add(ahead).UnixMicro()}, semaphore.Delete{})
-	if ttl := a.raw("PTTL", "k:meta").(int64); ttl < ahead.Milliseconds() {
-		t.Errorf("the tombstone expires in %d ms, want more than %d", ttl, ahead.Milliseconds())
-	}
+	a.want("nil 1", semaphore.Create{MinToken: a.now.Add(time.Hour).UnixMicro()}, semaphore.Delete{})
+	a.equal(a.raw("PTTL", "k:meta"), int64(-1))
 }
 
 func TestAuditFindsAServerRecordFromBeforeTheCreate(t *testing.T) {

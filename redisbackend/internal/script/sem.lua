@@ -10,7 +10,7 @@
 --
 -- The other fields of the Hash repeat the capacity and the settings as text, for operators. The library never reads them.
 --
--- A deleted semaphore leaves a tombstone, which expires. It keeps last_token and revision, so that both keep increasing
+-- A deleted semaphore leaves a tombstone for a while. It keeps last_token and revision, so that both keep increasing
 -- if the semaphore is created again.
 
 local Sem = {
@@ -263,14 +263,17 @@ function Sem.operator_capacity()
   return Sem.from_clients == 0 and Sem.capacity or nil
 end
 
--- store_tombstone replaces the Hash with one that expires.
+-- store_tombstone replaces the Hash with one that has only the state.
 local function store_tombstone(state)
   Keys.write('UNLINK', Keys.meta)
   Keys.write('HSET', Keys.meta, STATE_FIELD, state)
 
-  -- Once the tombstone is gone, tokens start from the clock. So it must last until the clock has passed last_token.
-  local ahead_ms = math.max(0, math.floor(Sem.last_token / 1000) - Call.now)
-  Keys.write('PEXPIRE', Keys.meta, Sem.TOMBSTONE_TTL_MS + ahead_ms)
+  -- Once the tombstone is gone, tokens start from the clock. A full Redis may evict a key long before its expiry, so
+  -- the tombstone gets none if MINTOKEN has put the tokens ahead.
+  local tokens_are_ahead = Sem.tokens_raised == 1 and Sem.last_token > Call.now_us
+  if not tokens_are_ahead then
+    Keys.write('PEXPIRE', Keys.meta, Sem.TOMBSTONE_TTL_MS)
+  end
 end
 
 -- store_with_settings replaces the Hash with one that shows the current capacity and settings.
