@@ -151,6 +151,7 @@ func (e *Engine) Close() error {
 		ctx, cancel := context.WithTimeout(e.halted, closeTimeout)
 		defer cancel()
 		e.workers.drain(ctx)
+		e.client.ExpireCounters(ctx)
 		e.halt()
 		e.background.Wait()
 	})

@@ -34,6 +34,15 @@ func TestCloseAnswersWaitersAndLaterRequests(t *testing.T) {
 	}
 }
 
+func TestCloseLetsTheWriteCounterExpire(t *testing.T) {
+	r := redisd.Run(t)
+	e := open(t, r.URL())
+	e.Close()
+	if ttl := r.MustDo(t, "PTTL", "sem::writes:"+e.env.caller.ID).(int64); ttl < 0 {
+		t.Errorf("got PTTL %d, want an expiry", ttl)
+	}
+}
+
 // A lone caller reads its own reply from Redis, and the timeout for that can be longer than it may wait.
 func TestSilentRedisDoesNotHoldUpALoneCaller(t *testing.T) {
 	t.Parallel()

@@ -147,6 +147,7 @@ func checkFullRedis(t *testing.T, r *redisd.Server) {
 	r.MustDo(t, "CONFIG", "SET", "maxmemory", 0)
 	c.Acquire("other")
 	redismode.AwaitPermits(t, r, 1, 0)
+	wantWriteLosses(t, lock.server, 0)
 }
 
 func TestRedisModeKeyOfWrongTypeIsNeverModified(t *testing.T) {

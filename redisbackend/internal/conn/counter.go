@@ -9,13 +9,14 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// counterTTL removes the write counters of a process that has ended. Every health check starts it again. It is long,
-// because a counter that expires during an outage looks like lost writes.
-const counterTTL = 7 * 24 * time.Hour
+// counterTTL is how long a write counter outlives ExpireCounters.
+const counterTTL = time.Minute
 
 // A writeCounter detects that Redis has lost acknowledged writes. It is a key that only this Client writes to, and
 // every pipeline ends by incrementing it. A replica, a snapshot and an append-only file each hold a prefix of the
 // master's writes. So if a failover or a restart loses a pipeline, the counter goes back.
+//
+// The key has no expiry while it is in use. Otherwise a full Redis could evict it, which would look like lost writes.
 //
 // The replication ID and offset in INFO cannot replace it. They also change when nothing is lost, and they do not
 // say whose writes are missing.
@@ -85,6 +86,22 @@ func (c *Client) checkIncrement(inc increment) {
 // LostWrites returns how often Redis was found to have lost writes that it had acknowledged to this Client.
 func (c *Client) LostWrites() int64 { return c.lostWrites.Load() }
 
+// ExpireCounters lets Redis remove the write counters soon. Call it just before Close. It does not delete them, because
+// a health check would then report lost writes.
+func (c *Client) ExpireCounters(ctx context.Context) {
+	if c.Ready() != nil {
+		return
+	}
+
+	pipe := c.rdb.Pipeline()
+	c.countersMu.Lock()
+	for _, counter := range c.counters {
+		pipe.PExpire(ctx, counter.key, counterTTL)
+	}
+	c.countersMu.Unlock()
+	_, _ = pipe.Exec(ctx) // a failure only leaves a small key behind
+}
+
 // counterOn returns the write counter that a master stores. It returns nil if the master owns none of
 // Options.CounterKeys.
 //
@@ -96,10 +113,7 @@ func (c *Client) counterOn(m *master) *writeCounter {
 
 	isOnMaster := func(w *writeCounter) bool { return m.owns(w.key) }
 	if i := slices.IndexFunc(c.counters, isOnMaster); i >= 0 {
-		// Resharding can bring several counters to one master. Forget the others, because their keys will expire.
-		counter := c.counters[i]
-		c.counters = append(slices.DeleteFunc(c.counters, isOnMaster), counter)
-		return counter
+		return c.counters[i]
 	}
 
 	for key := range c.opts.CounterKeys {

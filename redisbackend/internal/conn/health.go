@@ -93,7 +93,6 @@ func (m *master) probe() (status, error) {
 	infoCmd := pipe.Info(m.ctx)
 	timeCmd := pipe.Time(m.ctx)
 	checkCmd := pipe.Do(m.ctx, c.opts.Check...)
-	reads := pipe.Len()
 
 	// Redis has many reasons to answer reads and refuse writes, and INFO does not show them all. So try a write.
 	// Adding 0 finds lost writes while there are no calls, and is itself no loss if a failover drops it.
@@ -101,10 +100,9 @@ func (m *master) probe() (status, error) {
 	var inc increment
 	if counter != nil {
 		inc = counter.add(m.ctx, pipe, 0)
-		pipe.PExpire(m.ctx, counter.key, counterTTL)
 	}
 
-	cmds, _ := pipe.Exec(m.ctx) // each command has its own error
+	_, _ = pipe.Exec(m.ctx) // each command has its own error
 	arrived := time.Now()
 
 	// INFO comes first, because it explains why the other commands fail on the wrong kind of server. It is optional,
@@ -126,13 +124,11 @@ func (m *master) probe() (status, error) {
 	if err := checkResult(checkCmd); err != nil {
 		return status{}, err
 	}
-	for _, cmd := range cmds[reads:] {
+	if counter != nil {
 		// A full Redis still releases and renews. A redirection concerns only the counter's slot.
-		if err := cmd.Err(); err != nil && !isReply(err, "OOM ", "MOVED ", "ASK ") {
+		if err := inc.cmd.Err(); err != nil && !isReply(err, "OOM ", "MOVED ", "ASK ") {
 			return status{}, err
 		}
-	}
-	if counter != nil {
 		c.checkIncrement(inc)
 		m.logMemory(isReply(inc.cmd.Err(), "OOM "))
 	}
