@@ -181,10 +181,12 @@ func (m *master) logMemory(outOfMemory bool) {
 // warnAboutSettings logs, once each, the settings with which Redis can let a semaphore exceed its capacity. It reads
 // them from INFO, because managed services forbid CONFIG.
 func (c *Client) warnAboutSettings(info serverInfo) {
+	// The volatile policies evict only keys with an expiry, and no key of a live semaphore has one.
 	policy := info.get("maxmemory_policy")
-	if policy != "noeviction" && info.get("maxmemory") != "0" {
+	if strings.HasPrefix(policy, "allkeys-") && info.get("maxmemory") != "0" {
 		c.warnEviction.Do(func() {
-			c.opts.Logger.Warn("Redis may evict keys when it is full; set maxmemory-policy noeviction", "maxmemory_policy", policy)
+			c.opts.Logger.Warn("a full Redis may evict semaphores, and their permits are then granted twice; set maxmemory-policy noeviction",
+				"maxmemory_policy", policy)
 		})
 	}
 

@@ -133,6 +133,16 @@ func TestTransitionsAreLoggedOnce(t *testing.T) {
 	}
 }
 
+func TestVolatilePolicyCausesNoWarning(t *testing.T) {
+	s := redisd.Run(t, "--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru")
+	var log testutil.LogBuffer
+	open(t, s.URL(), logTo(&log))
+	testutil.Until(t, "the settings are checked", func() bool { return log.Count("connected to Redis") > 0 })
+	if log.Count("may evict") > 0 {
+		t.Errorf("got a warning:\n%s", log.String())
+	}
+}
+
 func TestOnlyReplicasThatAcknowledgeWritesAreFollowing(t *testing.T) {
 	info := serverInfo("# Replication\r\nconnected_slaves:3\r\n" +
 		"slave0:ip=10.0.0.2,port=6379,state=online,offset=90,lag=1\r\n" +
