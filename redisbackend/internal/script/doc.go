@@ -50,9 +50,6 @@
 // No loop may grow with the number of holders, waiters or permits unless work.lua bounds it. Add a case to
 // TestWorkPerCallIsBounded for each new one.
 //
-// A new number that must outlive a call is a line in one of the lists of sem.lua. A setting is also a line in
-// settingFields (msgpack.go). TestAgreesWithClusterMode fails until generator_test.go draws it.
-//
-// A new operation is a function in OPERATIONS (main.lua) and a case in appendRequest (call.go). A new kind of result
-// is a case in decoder.result (reply.go). A new Redis command belongs in acl.lua.
+// A new number that must outlive a call is a line in one of the lists of sem.lua. A new Redis command belongs in
+// acl.lua. There are no new operations or settings, because Redis mode gets no further features.
 package script
