@@ -55,7 +55,7 @@ func runDocumentedFailover(t *testing.T, variables ...string) {
 	t.Helper()
 	doc, err := os.ReadFile("../../docs/guides/redis.md")
 	noError(t, err)
-	_, section, _ := strings.Cut(string(doc), "## How do I fail over without exceeding the limit?")
+	_, section, _ := strings.Cut(string(doc), "## Fail over safely")
 	_, script, found := strings.Cut(section, "```sh\n")
 	if !found {
 		t.Fatal("docs/guides/redis.md has no script for a failover")
