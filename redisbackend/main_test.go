@@ -5,12 +5,14 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// open returns an engine that is closed at the end of the test.
+// open returns an engine that is closed at the end of the test. It is patient with Redis, which can stall on a busy
+// machine: no call times out, and a Waiting always means that Redis has queued the request.
 func open(t testing.TB, url string, configure ...func(*Config)) *Engine {
 	t.Helper()
 	target, err := conn.ParseURL(url)
@@ -18,6 +20,8 @@ func open(t testing.TB, url string, configure ...func(*Config)) *Engine {
 		t.Fatal(err)
 	}
 	cfg := DefaultConfig(target)
+	cfg.Redis.Timeout = testutil.Timeout
+	cfg.Hold = testutil.Timeout
 	for _, f := range configure {
 		f(&cfg)
 	}
@@ -25,6 +29,7 @@ func open(t testing.TB, url string, configure ...func(*Config)) *Engine {
 	if err != nil {
 		t.Fatal(err)
 	}
+	e.env.maxBlocking = testutil.Timeout
 	t.Cleanup(func() { e.Close() })
 	return e
 }

@@ -275,7 +275,7 @@ func (w *worker) enforceDeadlines(o *op, now time.Time) {
 		w.abandon(o, errUnavailable)
 		return
 	}
-	if now.Sub(o.wait.began) >= maxBlocking {
+	if now.Sub(o.wait.began) >= w.env.maxBlocking {
 		w.startWaiting(o)
 	}
 }

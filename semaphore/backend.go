@@ -28,7 +28,7 @@ type Backend interface {
 }
 
 // Waiting is a queued Acquire. It ends with exactly one reply: a *Grant, nil after a timeout or cancellation, or an
-// error.
+// error. If Redis is slow, Redis mode returns a Waiting before the request is queued.
 //
 // Another server can grant the request at any moment. So unless the backend has confirmed that the wait is over, the
 // error has CodeUncertain.

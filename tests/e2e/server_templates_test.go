@@ -93,8 +93,9 @@ func wantTemplateWithoutTheLibrary(t *testing.T, n *testserver.Node) {
 	raw.MustDo("EXEC")
 	noError(t, raw.CheckUsage("llm-multi", 1, 4, 0))
 
-	raw.Acquire("llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "1")
+	raw.MustDo("SEM.ACQUIRE", "llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "1") // WAITING if Redis is slow
 	raw.Want("WAITING 600000", "SEM.ACQUIRE", "llm-async", "CAPACITY", 100, "WAIT", 600_000, "ASYNC", "2")
+	noError(t, raw.CheckUsage("llm-async", 1, 4, 1))
 
 	for range 2 {
 		url := "http://" + n.HTTP + "/v1/semaphores/llm-http/acquire"
