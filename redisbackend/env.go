@@ -90,11 +90,12 @@ func (e *env) raiseTokenFloor(token int64) {
 
 // report logs and counts what a call has found in Redis: leases that have ended, and the loss of a key.
 func (e *env) report(name string, reply *script.Reply) {
+	const wayOut = "stop each holder that `semctl holders NAME` lists, and run `semctl release NAME HOLDER` without --token"
 	if reply.Recovery == semaphore.Persist {
-		e.Logger.Error("Redis has lost a key of a semaphore that has a PERSIST holder; stop its holders, delete it with FORCE, and create it again",
+		e.Logger.Error("Redis has lost a key of a semaphore that has a PERSIST holder; nothing is granted or renewed until you "+wayOut,
 			"semaphore", name)
 	} else if reply.Recovery > 0 {
-		e.Logger.Error("Redis has lost a key of a semaphore; nothing is granted or renewed until its leases have ended",
+		e.Logger.Error("Redis has lost a key of a semaphore; nothing is granted or renewed until its leases have ended, or you "+wayOut,
 			"semaphore", name, "recovery_ms", reply.Recovery.Milliseconds())
 	}
 

@@ -103,7 +103,7 @@ func TestRedisModeExpiredRawLeaseGoesToWaiter(t *testing.T) {
 	redismode.AwaitPermits(t, r, 0, 1)
 }
 
-func TestRedisModeReconcileCommandRepairsPublicKeys(t *testing.T) {
+func TestRedisModeReconcileCommandRefillsTheList(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		damage   []any
@@ -111,7 +111,6 @@ func TestRedisModeReconcileCommandRepairsPublicKeys(t *testing.T) {
 	}{
 		"leaked permit": {[]any{"RPOP", "sem:k:permits"}, 1},
 		"deleted List":  {[]any{"DEL", "sem:k:permits"}, 2},
-		"deleted ZSET":  {[]any{"DEL", "sem:k:holders"}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

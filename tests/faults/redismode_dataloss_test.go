@@ -74,27 +74,21 @@ func TestRedisModeScriptFlushIsInvisibleToClients(t *testing.T) {
 	redismode.AwaitPermits(t, r, l.Capacity, 0)
 }
 
-func TestRedisModeDeletedPublicKeys(t *testing.T) {
+func TestRedisModeReconcilerFindsDeletedPublicKeys(t *testing.T) {
 	t.Parallel()
-	for key, check := range map[string]func(c *resptest.Client, token int64){
-		"permits": func(*resptest.Client, int64) {}, // the reconciler refills it
-		"holders": func(c *resptest.Client, token int64) {
-			c.Want(forever, "SEM.RENEW", "k", "a", "TOKEN", token) // the reconciler restores b
-		},
-	} {
+	for key, message := range map[string]string{"permits": "restored missing permits", "holders": "Redis has lost a key"} {
 		t.Run(key, func(t *testing.T) {
 			t.Parallel()
 			r := redisd.Run(t)
-			c := testserver.StartRedisMode(t, r.URL(), "--reconcile-every", "100ms", "--reconcile-grace", "200ms").Dial()
+			s := testserver.StartRedisMode(t, r.URL(), "--reconcile-every", "100ms", "--reconcile-grace", "200ms")
+			c := s.Dial()
 			g := c.Acquire("k", "CAPACITY", 3, "HOLDER", "a", "LEASE", forever)
-			c.Acquire("k", "HOLDER", "b", "LEASE", forever)
 			redismode.DialRaw(t, r).Want(1, "DEL", "sem:k:"+key)
 
-			check(c, g.Token)
-			redismode.AwaitPermits(t, r, 1, 2)
-			c.Want(1, "SEM.RELEASE", "k", "a")
-			c.Want(1, "SEM.RELEASE", "k", "b")
-			redismode.AwaitPermits(t, r, 3, 0)
+			wantLogged(t, s, message)
+			redismode.AwaitPermits(t, r, 2, 1)
+			c.Want(1, "SEM.RELEASE", "k", "a", "TOKEN", g.Token)
+			c.Acquire("k", "PERMITS", 3)
 		})
 	}
 }
@@ -107,7 +101,7 @@ func TestRedisModeRecoversFromDeletedKeysUnderLoad(t *testing.T) {
 	c := servers[0].Dial()
 	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 4, Clients: 3})
 
-	for _, key := range []string{"grants", "slots"} {
+	for _, key := range []string{"holders", "grants", "slots"} {
 		// This holder never releases, so the recovery has to wait for its lease.
 		const leaseMillis = 1000
 		var held resptest.Grant
@@ -133,19 +127,28 @@ func TestRedisModeRecoversFromDeletedKeysUnderLoad(t *testing.T) {
 	redismode.AwaitPermits(t, r, l.Capacity, 0)
 }
 
-func TestRedisModeRecoveryIsReported(t *testing.T) {
+func TestRedisModeRecoveryNamesTheWayOut(t *testing.T) {
 	t.Parallel()
-	r := redisd.Run(t)
-	s := testserver.StartRedisMode(t, r.URL())
-	c := s.Dial()
-	c.Acquire("k", "CAPACITY", 2, "HOLDER", "a", "PERSIST")
-	r.MustDo(t, "DEL", "sem:k:grants")
+	for name, lease := range map[string][]any{"an hour": {"LEASE", 3_600_000}, "PERSIST": {"PERSIST"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := redisd.Run(t)
+			s := testserver.StartRedisMode(t, r.URL())
+			c := s.Dial()
+			g := c.Acquire(append([]any{"k", "CAPACITY", 2, "HOLDER", "a"}, lease...)...)
+			r.MustDo(t, "DEL", "sem:k:grants")
 
-	c.Want(nil, "SEM.ACQUIRE", "k")
-	if got := c.Info("k")["recovery_ms"]; got != -1 {
-		t.Errorf("recovery_ms is %d, want -1", got)
+			c.Want(0, "SEM.RELEASE", "k", "a", "TOKEN", g.Token) // nothing is left to check the token against
+			c.Want(nil, "SEM.ACQUIRE", "k")
+			if got := c.Info("k")["recovery_ms"]; got == 0 || (got == -1) != (name == "PERSIST") {
+				t.Errorf("recovery_ms is %d", got)
+			}
+			wantLogged(t, s, "`semctl release NAME HOLDER` without --token")
+
+			c.Want(1, "SEM.RELEASE", "k", "a")
+			c.Acquire("k", "PERMITS", 2)
+		})
 	}
-	wantLogged(t, s, "Redis has lost a key of a semaphore that has a PERSIST holder")
 }
 
 func TestRedisModeWaiterWithCapacityRecreatesSemaphore(t *testing.T) {

@@ -10,6 +10,7 @@ local COMMANDS = {
   HKEYS = 1,
   HLEN = 1,
   HMGET = 2,
+  HRANDFIELD = 1,
   HSCAN = 2,
   HSET = 3,
   LLEN = 1,

@@ -92,7 +92,7 @@ end
 -- may_keep reports whether an acquire is answered with the grant that its holder has. Otherwise it is treated like
 -- that of any other holder.
 local function may_keep(grant)
-  if Sem.recovery_ends_at > 0 then
+  if Permits.closed then
     return false
   end
 

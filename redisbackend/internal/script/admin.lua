@@ -209,22 +209,15 @@ function Admin.reconcile(request)
     end
   end
 
-  -- Ask before the sweep, which may spend all that is left.
-  local may_fill = Permits.missing() == 0 or Work.allows(Permits.fill_work(Permits.missing()))
-
-  local has_stale_records = Sem.granted_permits > Permits.held
-  if has_stale_records or Sem.holders_lost == 1 then
-    Repair.sweep()
-  end
-
-  -- Lost holders come first, or their permits would count as missing and be granted a second time.
-  local holders_are_known = Sem.holders_lost == 0 and not Work.behind
-  if not holders_are_known or not may_fill then
+  -- During a recovery, a missing permit may belong to a raw client whose member was lost.
+  local missing = Permits.closed and 0 or Permits.missing()
+  local may_fill = missing == 0 or Work.allows(Permits.fill_work(missing))
+  if Work.behind or not may_fill then
     Housekeeping.reclaimed = math.max(0, Permits.free - free_before) -- the server adds these to the result
     return 'deferred'
   end
-  Work.spend(Permits.fill_work(Permits.missing()))
-  Permits.free = Permits.unheld()
+  Work.spend(Permits.fill_work(missing))
+  Permits.free = Permits.available() + missing
 
   local restored = math.max(0, Permits.free - free_before)
   Housekeeping.reclaimed = 0

@@ -13,7 +13,7 @@
 --
 -- Invariant: if Sem.has_leases is 0, Keys.leases is empty.
 -- Invariant: Sem.grant_count, granted_permits, extra_permits and quarantined_permits are sums over the records in
--- Keys.grants, stale ones included.
+-- Keys.grants, stale ones included. During a recovery, they are 0.
 
 local Grants = {}
 
@@ -39,6 +39,15 @@ end
 -- is_quarantined reports whether a member of Keys.holders is a permit in quarantine.
 function Grants.is_quarantined(member)
   return string.sub(Grants.parent_of(member) or member, 1, #QUARANTINE_PREFIX) == QUARANTINE_PREFIX
+end
+
+-- count_permits returns how many permits a member of Keys.holders has, without the help of a record.
+function Grants.count_permits(member)
+  local permits = 1
+  while redis.call('ZSCORE', Keys.holders, extra_member(member, permits)) do
+    permits = permits + 1
+  end
+  return permits
 end
 
 -- add_to_totals adds count grants like this one to the totals in Sem. A negative count subtracts them.
@@ -175,15 +184,18 @@ function Grants.expire(grant)
   end
 end
 
--- resolve_stale restores or removes a stale grant. It returns the grant that the member has afterwards, or nil.
-function Grants.resolve_stale(grant, may_restore)
-  -- If Keys.holders was deleted, the client still uses the grant. Put it back, unless others have its permits by now.
-  local lost = Sem.holders_lost == 1 and not grant.raw_score
-  if may_restore and lost and grant.permits <= Permits.missing() then
+-- resolve_stale makes Keys.holders and Keys.grants agree on a stale grant. It returns the grant that the member has
+-- afterwards, or nil.
+function Grants.resolve_stale(grant)
+  -- A recovery waits for this lease too, because its client may still be working.
+  if Sem.recovery_ends_at > 0 and not grant.raw_score then
     grant.stale = nil
-    Permits.held = Permits.held + grant.permits
     Grants.write(grant)
+    Permits.held = Permits.held + 1 + Grants.write_optional_parts(grant.member, grant)
     return grant
+  end
+  if Permits.closed and not grant.raw_score then
+    return nil -- the record stays, in case a recovery follows
   end
 
   -- Otherwise a raw client has released the member, or has taken it over by changing its score.
@@ -205,8 +217,7 @@ function Grants.find(member, token)
 
   local grant = Holders.get(member)
   if grant and grant.stale then
-    -- A client that presents the token proves that it has not released the grant.
-    grant = Grants.resolve_stale(grant, token == grant.token)
+    grant = Grants.resolve_stale(grant)
   end
   if not grant then
     return nil

@@ -11,6 +11,9 @@ function Holding.release(request)
     return 'number', 0
   end
 
+  if Permits.closed and grant.token == 0 then
+    grant.permits = Grants.count_permits(grant.member) -- its record may be lost
+  end
   Grants.remove(grant)
   if request.cost then
     Throttle.settle(grant.cost, request.cost)
@@ -45,7 +48,7 @@ function Holding.renew(request)
   if not grant then
     return 'lease', 0, absence_reason(request)
   end
-  if Sem.recovery_ends_at > 0 then
+  if Permits.closed then
     return 'lease', 0, 'not_held'
   end
   if Leases.is_past_max_hold(grant) then
@@ -75,7 +78,7 @@ end
 -- check takes member and detail. It answers 1 if that grant is valid.
 function Holding.check(request)
   local token = request.detail
-  if token ~= 0 and Grants.find(request.member, token) then
+  if token ~= 0 and not Permits.closed and Grants.find(request.member, token) then
     return 'number', 1
   end
   return 'number', 0

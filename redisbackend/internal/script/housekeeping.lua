@@ -99,8 +99,7 @@ local function catch_up(audit_is_due)
 
   if Sem.recovery_ends_at > 0 then
     Recovery.continue()
-  end
-  if Sem.sweep_from > 0 then
+  elseif Sem.sweep_from > 0 and not Permits.closed then
     Repair.sweep()
   end
   Capacity.settle()
@@ -116,15 +115,13 @@ function Housekeeping.run()
     return
   end
 
-  -- A release does no harm after the loss of a key, unless it passes its permit to a waiter.
-  local is_harmless = Call.only_releases and Sem.is_plain
-  if not is_harmless and Sem.grant_count > 0 and Recovery.is_needed() then
-    Recovery.start()
-  end
+  if Sem.grant_count > 0 then
+    Recovery.detect()
 
-  -- A plain semaphore has lost no holders while it has at least as many as its records say.
-  if Permits.held < Sem.granted_permits or not Sem.is_plain then
-    Repair.detect_lost_holders()
+    -- Remove the records that raw releases have left, or their free permits would hide a later loss of Keys.holders.
+    if Permits.held < Sem.granted_permits and Sem.sweep_from == 0 then
+      Repair.restart_sweep()
+    end
   end
 
   local since_audit_ms = Call.now - Sem.last_audit_at -- negative if the clock has gone back
@@ -140,7 +137,7 @@ function Housekeeping.run()
   -- If a semaphore were deleted during a pause or with a used bucket, a client could create it again to escape those.
   local idle_ms = Sem.idle_ms
   local is_idle = idle_ms > 0 and Call.now > Sem.last_used_at + idle_ms
-  if is_idle and Throttle.is_at_rest() then
+  if is_idle and not Permits.closed and Throttle.is_at_rest() then
     Lifecycle.delete()
   end
 end

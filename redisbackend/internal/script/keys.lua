@@ -2,7 +2,7 @@
 -- "sem:api:permits". The module that owns a key describes its content.
 --
 -- Raw clients write to Keys.permits and Keys.holders, and to no other key. An operator or an eviction may delete any
--- key. housekeeping.lua, repair.lua and recovery.lua detect that.
+-- key. housekeeping.lua and recovery.lua detect that.
 --
 -- Invariant: a key of the wrong type fails a call before its first write. Redis has no rollback, and the server tells
 -- its clients that such a call was not applied. All writes go through Keys.write for that reason.

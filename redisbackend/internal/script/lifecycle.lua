@@ -87,6 +87,12 @@ function Lifecycle.create(config)
     return message
   end
 
+  -- Keys that exist already are either those of raw clients, or what is left after the loss of Keys.meta.
+  local has_records = redis.call('HLEN', Keys.grants) > 0
+  local has_keys = has_records or Permits.held + Permits.free > 0
+  local was_lost = has_records or Sem.recovery_ends_at > 0 or is_registered()
+  local adopts_permits = has_keys and not was_lost
+
   Lifecycle.register()
   Sem.exists = true
   Sem.capacity = config.capacity
@@ -101,9 +107,10 @@ function Lifecycle.create(config)
   Lifecycle.apply_settings(config.settings)
   Lifecycle.revise()
 
-  local adopts_permits = Permits.held + Permits.free > 0
-  if not adopts_permits then
+  if not has_keys then
     Permits.free = config.capacity
+  elseif was_lost then
+    Permits.free = Permits.available() -- the capacity may have been higher
   elseif config.implicit then
     Sem.idle_ms = 0 -- raw clients use these keys without calls, so the semaphore would look idle and be deleted
   end
@@ -120,14 +127,11 @@ function Lifecycle.create(config)
     Sem.queue_due_at = Call.now         -- so that an audit removes the records
   end
   Keys.write('UNLINK', Keys.slots, Keys.capacities)
-  if redis.call('HLEN', Keys.grants) > 0 then
-    Recovery.start() -- Keys.meta was deleted
-  end
-  if Permits.held > 0 then
+  if was_lost then
+    Recovery.start()
+    Recovery.continue()
+  elseif Permits.held > 0 then
     Grants.expire_due(Keys.holders)
-  end
-  if Sem.recovery_ends_at > 0 then
-    Recovery.continue() -- its holders may all have expired
   end
 
   Work.spend(CREATE_WORK + Permits.fill_work(config.capacity))
@@ -150,8 +154,8 @@ function Lifecycle.delete()
   Throttle.load()
 end
 
--- clean_up_lost removes what is left of a registered semaphore whose Keys.meta was deleted. The public keys stay.
--- The grants stay for a while, as a sign for the next create that it needs a recovery.
+-- clean_up_lost takes a semaphore whose Keys.meta was deleted out of the registry. Its permits, holders and records stay
+-- for the next create.
 function Lifecycle.clean_up_lost()
   local was_registered = Keys.write('ZREM', Keys.registry, Call.semaphore) == 1
   if not was_registered then
@@ -159,7 +163,11 @@ function Lifecycle.clean_up_lost()
   end
   Keys.write('UNLINK', Keys.leases, Keys.slots, Keys.capacities)
   Waiters.clear()
-  Keys.write('PEXPIRE', Keys.grants, Sem.TOMBSTONE_TTL_MS)
+
+  -- Without this sign, that create would take the public keys for those of raw clients.
+  if Permits.held + Permits.free > 0 then
+    Sem.recovery_ends_at = Util.FOREVER
+  end
 end
 
 return Lifecycle

@@ -150,7 +150,7 @@ end
 
 -- has_raw_holders reports whether raw clients hold permits. first_member is the first of Keys.holders, or nil.
 local function has_raw_holders(first_member)
-  if Sem.recovery_ends_at > 0 then
+  if Permits.closed then
     return false -- the queue could not use the permits that a server would reserve for it
   end
 

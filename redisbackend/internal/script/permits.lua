@@ -11,12 +11,16 @@
 local Permits = {
   held = 0, -- members of Keys.holders, including pending writes
   free = 0, -- elements of both Lists, including pending writes
+
+  -- closed is set if the call must grant nothing, because a key is lost or seems to be. See recovery.lua.
+  closed = false,
 }
 
 local listed   -- the stored length of Keys.permits
 local reserved -- the stored length of Keys.reserved
 
 function Permits.load()
+  Permits.closed = Sem.recovery_ends_at > 0
   Permits.held = redis.call('ZCARD', Keys.holders)
   listed = redis.call('LLEN', Keys.permits)
 
@@ -46,9 +50,9 @@ function Permits.missing()
   return math.max(0, Permits.unheld() - Permits.free)
 end
 
--- available_under is Permits.available as it would be after Permits.resize, or 0 during a recovery.
+-- available_under is Permits.available as it would be after Permits.resize, or 0 if Permits.closed is set.
 function Permits.available_under(capacity)
-  if Sem.recovery_ends_at > 0 then
+  if Permits.closed then
     return 0
   end
   if capacity == Sem.capacity then
@@ -59,7 +63,7 @@ end
 
 -- fit reports whether count permits can be granted. capacity is optional, and replaces Sem.capacity.
 function Permits.fit(count, capacity)
-  if Sem.recovery_ends_at > 0 then
+  if Permits.closed then
     return false
   end
   if capacity and capacity ~= Sem.capacity then

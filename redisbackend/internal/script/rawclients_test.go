@@ -90,8 +90,8 @@ func TestSurplusIsNeverGranted(t *testing.T) {
 	a.wantPermits(0, 1)
 }
 
-func TestDeletedPublicKeyIsRestored(t *testing.T) {
-	for _, key := range []string{"k:permits", "k:holders", ":registry"} {
+func TestDeletedListOrRegistryIsRestored(t *testing.T) {
+	for _, key := range []string{"k:permits", ":registry"} {
 		t.Run(key, func(t *testing.T) {
 			a, _ := setup(t, 3)
 			a.want("x@0", acquire("x"))
@@ -107,15 +107,6 @@ func TestDeletedPublicKeyIsRestored(t *testing.T) {
 			a.equal(a.raw("ZCARD", ":registry"), int64(1))
 		})
 	}
-}
-
-func TestLostHolderIsRestoredOnlyByItsToken(t *testing.T) {
-	a, _ := setup(t, 2)
-	g := a.grant(acquire("x"))
-	a.want("y@1", acquire("y"))
-	a.raw("DEL", "k:holders")
-	a.want("30000 0", semaphore.Renew{Holder: "x", Token: g.Token}, semaphore.Renew{Holder: "y"})
-	a.wantPermits(0, 1)
 }
 
 func TestAdoptedRawHolderIsNotRevoked(t *testing.T) {

@@ -1,6 +1,10 @@
 package script
 
 import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -8,7 +12,7 @@ import (
 )
 
 func TestLostKeyStopsGrantsUntilTheLeasesHaveEnded(t *testing.T) {
-	for _, key := range []string{"k:grants", "k:slots", "k:capacities", "k:meta"} {
+	for _, key := range []string{"k:holders", "k:grants", "k:slots", "k:capacities", "k:meta"} {
 		t.Run(key, func(t *testing.T) {
 			a := newFixture(t).server("a")
 			long := semaphore.Acquire{Holder: "long", Permits: 2, Lease: time.Minute, Create: true, Capacity: 6}
@@ -32,16 +36,96 @@ func TestLostKeyStopsGrantsUntilTheLeasesHaveEnded(t *testing.T) {
 	}
 }
 
+func TestLostHoldersAreNoticedAfterAShrink(t *testing.T) {
+	for _, capacity := range []int64{2, 0} {
+		a, _ := setup(t, 5)
+		a.do(numbered(5, acquire)...)
+		a.do(semaphore.Resize{Capacity: semaphore.SomeInt(capacity)})
+		a.raw("DEL", "k:holders")
+
+		a.want("0 nil", semaphore.Reconcile{}, acquire("sixth"))
+		a.equal(a.reply.Recovery, 30*time.Second)
+		a.wantPermits(0, 5)
+
+		a.advance(time.Minute)
+		a.want("0", Maintain{})
+		a.wantPermits(capacity, 0)
+	}
+}
+
+func TestRawClientsDoNotHideLostHolders(t *testing.T) {
+	a, _ := setup(t, 4)
+	a.want("x@0 y@1", acquire("x"), acquire("y"))
+	a.rawRelease("y")
+	a.want("0", Maintain{})
+	a.raw("DEL", "k:holders")
+	a.rawAcquire("raw", a.now.UnixMilli())
+
+	a.want("nil", acquire("z"))
+	a.equal(a.info().Recovery, 30*time.Second)
+}
+
+func TestRawClientsStartNoRecovery(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.want("x@0", acquire("x"))
+	a.raw("RPOP", "k:permits")
+	a.want("30000 1", semaphore.Renew{Holder: "x"}, semaphore.Reconcile{})
+
+	// Until the ZADD, the keys are the same as after a DEL of the holders.
+	a.rawRelease("x")
+	a.raw("RPOP", "k:permits")
+	a.do(wait("x"), semaphore.Inspect{}, Maintain{})
+	a.equal(a.reply.Recovery, time.Duration(0))
+	a.raw("ZADD", "k:holders", "inf", "raw")
+	a.want("!x@0")
+	a.equal(a.info().Recovery, time.Duration(0))
+}
+
+func TestRecoveryDoesNotRefillTheList(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.want("x@0", acquire("x"))
+	a.rawAcquire("raw", a.now.Add(time.Second).UnixMilli())
+	a.raw("DEL", "k:holders")
+	a.want("0", semaphore.Reconcile{})
+
+	a.advance(time.Minute)
+	a.want("2", semaphore.Reconcile{})
+}
+
+func TestLossDuringARecoveryDoesNotEndIt(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.want("x@0", withCapacity("x", 2))
+	for _, key := range []string{"k:holders", "k:holders", "k:meta", "k:grants", "k:meta"} {
+		a.raw("DEL", key)
+		a.want("nil 0", withCapacity("y", 2), semaphore.Reconcile{})
+		a.equal(a.info().Recovery, 30*time.Second)
+	}
+}
+
+func TestLostSemaphoreStaysWithItsClients(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.want("x@0 1", withCapacity("x", 2), release("x"))
+	before := a.info()
+	a.raw("DEL", "k:meta")
+	a.want("nil NOSEM", Maintain{}, acquire("x"))
+	a.equal(a.raw("PTTL", "k:meta"), int64(-1))
+
+	a.want("x@0", withCapacity("x", 2))
+	after := a.info()
+	a.equal([]any{after.CapacitySource, after.Settings}, []any{before.CapacitySource, before.Settings})
+}
+
 func TestRecoveryFromPersistNeedsAnOperator(t *testing.T) {
 	a, _ := setup(t, 2)
-	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 1, Lease: semaphore.Persist})
+	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 2, Lease: semaphore.Persist})
 	a.raw("DEL", "k:grants")
 	a.want("nil", acquire("y"))
 	a.equal(a.reply.Recovery, semaphore.Persist)
 
 	a.advance(time.Hour)
 	a.equal(a.info().Recovery, semaphore.Persist)
-	a.want("1 nil y@0", semaphore.Delete{Force: true}, semaphore.Create{Capacity: 2}, acquire("y"))
+	a.want("1", release("x"))
+	a.want("y@0 z@1", acquire("y"), acquire("z"))
 }
 
 func TestRecoveryDoesNotWaitForReleasedOrLaterHolders(t *testing.T) {
@@ -56,18 +140,18 @@ func TestRecoveryDoesNotWaitForReleasedOrLaterHolders(t *testing.T) {
 }
 
 func TestReleasesDoNotHideALoss(t *testing.T) {
-	for _, key := range []string{"k:grants", "k:slots"} {
+	for _, key := range []string{"k:holders", "k:grants", "k:slots"} {
 		a, _ := setup(t, 4)
 		a.want("w@0 x@1 y@2 1", acquire("w"), acquire("x"), acquire("y"), release("w"))
 		a.raw("DEL", key)
 		a.want("1", release("x"))
 		a.want("nil", acquire("z"))
-		a.equal(a.reply.Recovery, 30*time.Second)
+		a.equal(a.info().Recovery, 30*time.Second)
 	}
 }
 
 func TestLossOfExpiredGrantsDelaysNobody(t *testing.T) {
-	for _, key := range []string{"k:grants", "k:meta"} {
+	for _, key := range []string{"k:holders", "k:grants", "k:meta"} {
 		a := newFixture(t).server("a")
 		a.want("x@0", withCapacity("x", 1))
 		a.raw("DEL", key)
@@ -86,4 +170,161 @@ func TestRawHolderThatAlsoWaitsCausesNoRecovery(t *testing.T) {
 	a.want("nil", acquire("w"))
 	a.want("1 !w@0", release("x"))
 	a.equal(a.info().Recovery, time.Duration(0))
+}
+
+func TestEachPairOfKeysIsLostUnderLoad(t *testing.T) {
+	keys := []string{
+		"k:holders", "k:grants", "k:slots", "k:capacities", "k:meta", "k:leases", "k:permits", "k:reserved",
+		"k:queue", "k:absent", "k:waiters", "k:servers", "k:reply:a", ":registry",
+	}
+	f := newFixture(t)
+	for i, first := range keys {
+		for j, second := range keys[i:] { // the first pair is a single key
+			for _, operator := range []bool{false, true} {
+				t.Run(fmt.Sprint(first, " ", second, " operator=", operator), func(t *testing.T) {
+					f.TB = t
+					f.raw("FLUSHALL")
+					l := &load{
+						server:   f.server("a"),
+						random:   rand.New(rand.NewPCG(uint64(i), uint64(j))),
+						operator: operator,
+						capacity: loadCapacity,
+						jobs:     map[string]job{},
+					}
+					l.loseKeys(first, second)
+				})
+			}
+		}
+	}
+}
+
+const (
+	loadClients  = 10
+	loadCapacity = 8
+	loadLease    = 3 * time.Second
+)
+
+// load sends random requests, and checks each grant against the jobs that are still running.
+type load struct {
+	*server
+	random   *rand.Rand
+	operator bool           // an operator sets the capacity, and not the clients
+	capacity int64          // the operator's
+	jobs     map[string]job // by holder
+}
+
+// job works until it releases its grant or its lease ends.
+type job struct {
+	grant *semaphore.Grant
+	ends  time.Time
+}
+
+func (l *load) loseKeys(first, second string) {
+	// Wait for a moment at which the keys exist. Some never do under this load.
+	l.run(10)
+	for step := 0; len(l.jobs) < 2 || (step < 20 && l.raw("EXISTS", first, second) != int64(2)); step++ {
+		l.run(1)
+	}
+	source := l.info().CapacitySource
+
+	l.raw("DEL", first, second)
+	if first == "k:holders" && second == "k:grants" {
+		clear(l.jobs) // no record of them is left
+	}
+	l.run(40)
+
+	// Once the clients have left, all permits and slots are free.
+	for holder := range loadClients {
+		l.complete(semaphore.Cancel{Holder: fmt.Sprint(holder)})
+	}
+	l.advance(time.Minute)
+	l.complete(semaphore.Reconcile{})
+	all := withCapacity("all", l.capacity)
+	all.Permits = l.capacity
+	l.want("all@0", all)
+	l.equal(l.info().CapacitySource, source)
+}
+
+func (l *load) run(steps int) {
+	for range steps {
+		l.advance(100 * time.Millisecond)
+		maps.DeleteFunc(l.jobs, func(_ string, j job) bool { return j.ends.Before(l.now) })
+
+		holder := fmt.Sprint(l.random.IntN(loadClients))
+		running, isRunning := l.jobs[holder]
+		switch n := l.random.IntN(10); {
+		case n == 0:
+			l.execute(Maintain{}, semaphore.Reconcile{})
+		case n == 1 && l.operator:
+			l.execute() // these grants precede the resize
+			l.capacity = 2 + l.random.Int64N(loadCapacity-1)
+			l.execute(semaphore.Resize{Capacity: semaphore.SomeInt(l.capacity)})
+		case n < 6 && isRunning:
+			delete(l.jobs, holder)
+			l.execute(semaphore.Release{Holder: holder, Token: running.grant.Token})
+		case n < 8 && isRunning:
+			if l.execute(semaphore.Renew{Holder: holder, Token: running.grant.Token}) != semaphore.Number(0) {
+				l.jobs[holder] = job{running.grant, l.now.Add(loadLease)}
+			}
+		default:
+			l.execute(l.acquireOf(holder)) // a repeat, if the holder runs or waits
+		}
+	}
+}
+
+// acquireOf returns the request of a holder, which is a digit.
+func (l *load) acquireOf(holder string) semaphore.Acquire {
+	n := int64(holder[0] - '0')
+	request := semaphore.Acquire{Holder: holder, Permits: 1 + n/8, Lease: loadLease, Wait: time.Duration(n%2) * time.Hour}
+	if !l.operator {
+		request.Create = true
+		request.Capacity = loadCapacity - n%5
+	}
+	return request
+}
+
+// execute sends requests, starts the jobs that are granted, and returns the result of the last request.
+func (l *load) execute(requests ...any) (last any) {
+	if l.operator {
+		settings := semaphore.Settings{Quarantine: semaphore.Some(time.Second)}
+		requests = slices.Insert(requests, 0, any(semaphore.Create{Capacity: l.capacity, Settings: settings, IfAbsent: true}))
+	}
+	for len(requests) > 0 {
+		for _, result := range l.do(requests...) {
+			if grant, ok := result.Value.(*semaphore.Grant); ok {
+				l.start(grant)
+			}
+			if !result.Event {
+				last = result.Value
+				requests = requests[1:]
+			}
+		}
+	}
+	return last
+}
+
+func (l *load) start(grant *semaphore.Grant) {
+	if running, ok := l.jobs[grant.Holder]; ok {
+		l.equal(grant.Token, running.grant.Token)
+		return
+	}
+	l.jobs[grant.Holder] = job{grant, l.now.Add(grant.Lease)}
+
+	limit := l.capacity
+	var slots []int64
+	for holder, j := range l.jobs {
+		for _, r := range j.grant.Slots {
+			for slot := r.First; slot <= r.Last; slot++ {
+				slots = append(slots, slot)
+			}
+		}
+		if !l.operator {
+			limit = min(limit, l.acquireOf(holder).Capacity)
+		}
+	}
+	slices.Sort(slots)
+	hasDuplicates := len(slices.Compact(slices.Clone(slots))) < len(slots)
+	if hasDuplicates || int64(len(slots)) > limit {
+		l.Fatalf("after the grant to %s, the slots %v are in use under a limit of %d", grant.Holder, slots, limit)
+	}
 }

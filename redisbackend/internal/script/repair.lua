@@ -1,5 +1,5 @@
--- repair.lua removes or restores the records of grants whose members have left Keys.holders without the library: a raw
--- client has removed one of our holders, or the key was deleted.
+-- repair.lua finds the records of grants whose members have left Keys.holders without the library, usually because a raw
+-- client has released one of our holders. Grants.resolve_stale decides what becomes of each.
 --
 -- A sweep scans Keys.grants for these stale records. That takes a look at every record, so it is spread over many
 -- calls. Sem.sweep_from is the cursor of HSCAN plus 1, or 0 if no sweep is in progress.
@@ -47,12 +47,12 @@ end
 
 local function check_record(member)
   local grant = Holders.get(member)
-  if not grant or grant.origin == Record.RAW then
+  if not grant then
     return -- this call has removed the record
   end
 
   if grant.stale then
-    Grants.resolve_stale(grant, true)
+    Grants.resolve_stale(grant)
   elseif grant.permits > 1 then
     -- The holder uses all its permits, even if someone has removed the members of the extra ones.
     Permits.held = Permits.held + Grants.write_optional_parts(member, grant)
@@ -89,11 +89,16 @@ local function sweep_page()
   Sem.sweep_checked = 0
   if next_cursor == 0 then
     Sem.sweep_from = 0
-    Sem.holders_lost = 0
   else
     Sem.sweep_from = next_cursor + 1
   end
   return true
+end
+
+-- restart_sweep makes the next Repair.sweep begin at the first record.
+function Repair.restart_sweep()
+  Sem.sweep_from = 1
+  Sem.sweep_checked = 0
 end
 
 -- sweep starts a sweep unless one is in progress, and works on it as far as the work limit allows.
@@ -119,7 +124,7 @@ function Repair.ensure_slots(count)
 
   Repair.sweep()
 
-  -- The sweep may have restored lost holders, so the permits need not fit any more.
+  -- The sweep may have put back extra permits, so the permits need not fit any more.
   if Sem.granted_permits + count <= Sem.capacity and Permits.fit(count) then
     return true
   end
@@ -134,20 +139,6 @@ function Repair.ensure_slot_for_raw_holder()
     Repair.sweep()
   end
   return Sem.granted_permits < slots
-end
-
--- detect_lost_holders sets Sem.holders_lost if there are records, but their permits are neither held nor free.
---
--- Keys.holders was probably deleted. But raw clients can cause the same state: one releases our last holder, and
--- another pops that permit. So this only sets the flag, and Grants.resolve_stale restores grants later.
-function Repair.detect_lost_holders()
-  local balanced = Permits.held + Permits.free >= Sem.capacity
-  if balanced or Sem.granted_permits == 0 then
-    Sem.holders_lost = 0
-  elseif Permits.held == 0 and Sem.granted_permits <= Permits.missing() and Sem.holders_lost == 0 then
-    Sem.holders_lost = 1
-    Sem.sweep_from = math.min(Sem.sweep_from, 1) -- a sweep in progress has to see all records again
-  end
 end
 
 return Repair

@@ -11,7 +11,7 @@
 -- The other fields of the Hash repeat the capacity and the settings as text, for operators. The library never reads them.
 --
 -- A deleted semaphore leaves a tombstone for a while. It keeps last_token and revision, so that both keep increasing
--- if the semaphore is created again.
+-- if the semaphore is created again. A lost semaphore leaves only recovery_ends_at; see Lifecycle.clean_up_lost.
 
 local Sem = {
   exists = false,
@@ -96,7 +96,6 @@ local TRANSIENT = {
   'extra_permits',       -- permits of live grants beyond their first
   'quarantined_permits',
   'has_leases',          -- 1 if Keys.leases may have members
-  'holders_lost',        -- 1 if Keys.holders may have been deleted
   'sweep_from',          -- where the search for stale records continues; 0: nothing to do
   'sweep_checked',       -- how far that search is within its page
   'recovery_ends_at',
@@ -294,7 +293,7 @@ function Sem.store()
   end
 
   -- A create, and every change of a setting, gets a new revision.
-  if not Sem.exists then
+  if not Sem.exists and Sem.recovery_ends_at == 0 then
     store_tombstone(state)
   elseif Sem.revision ~= stored_revision or Sem.capacity ~= stored_capacity then
     store_with_settings(state)

@@ -104,13 +104,13 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		a.equal(a.info().Recovery > 0, true)
 		expire(a, b)
 	}
-	loseHolders := func(a, _ *server) {
-		before := a.info()
+	loseHolders := func(a, b *server) {
 		a.raw("UNLINK", "k:holders")
-		a.advance(time.Second)
 		a.complete(semaphore.Reconcile{})
-		a.equal(a.info().Usage, before.Usage)
-		a.equal(a.info().Holders, before.Holders)
+		info := a.info()
+		a.equal([]any{info.Recovery, info.InUse}, []any{30 * time.Second, info.Capacity})
+		expire(a, b)
+		a.wantPermits(info.Capacity, 0)
 	}
 
 	for _, tt := range []struct {
@@ -127,6 +127,7 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		{"lost grants", takeAll, loseGrants},
 		{"lost large grants", takeAllInLargeGrants, loseGrants},
 		{"lost holders", takeAll, loseHolders},
+		{"lost holders of large grants", takeAllInOnePage, loseHolders},
 		{"leases expire together", takeAll, expire},
 		{"large leases expire together", takeAllInLargeGrants, expire},
 		{"listings", takeAll, func(a, _ *server) {
