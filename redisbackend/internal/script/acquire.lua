@@ -371,7 +371,9 @@ function Acquire.acquire(request)
       Housekeeping.expire_grants()
     end
   end
-  Capacity.settle() -- the holder's own grant may have just expired
+  if not Sem.is_plain then
+    Capacity.settle() -- the holder's own grant may have just expired
+  end
 
   message = Leases.request_error(request.lease_ms) or Permits.size_error(request.permits, max_permits(number))
   if request.cost and not message then

@@ -123,7 +123,7 @@ end
 -- settle moves on to the next number if the last grant with Sem.capacity has ended. That can add many free permits, so
 -- it may be left to a later call. Until then, the lower capacity stays in force.
 function Capacity.settle()
-  if Sem.is_plain or not Capacity.is_mixed() or lowest_grants() > 0 then
+  if not Capacity.is_mixed() or lowest_grants() > 0 then
     return
   end
 

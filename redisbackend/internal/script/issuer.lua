@@ -23,7 +23,9 @@ end
 -- take_tokens returns the first of count consecutive new tokens.
 function Issuer.take_tokens(count)
   if Sem.last_token <= Call.token_floor then
-    Sem.tokens_raised = 0 -- the clock has caught up
+    if not Sem.is_plain then
+      Sem.tokens_raised = 0 -- the clock has caught up
+    end
     Sem.last_token = Call.token_floor
   end
   local first = Sem.last_token + 1
