@@ -45,7 +45,7 @@ func TestRedisModeNeedsExactlyTheDocumentedCommands(t *testing.T) {
 	for _, command := range needed {
 		t.Run("without "+command, func(t *testing.T) {
 			server := testserver.Config{Redis: runRedisWithout(t, command).URL()}.New(t)
-			server.Launch("--redis-timeout", "30s") // after a timeout, the server would start and wait for Redis
+			server.Launch("--redis-timeout", "10s") // after a timeout, the server would start and wait for Redis
 			if command == "FCALL" || command == "FUNCTION" {
 				server.AwaitFailure("Redis functions are required", "cluster mode needs no Redis")
 			} else {
