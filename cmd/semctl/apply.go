@@ -229,11 +229,16 @@ func explainPartial(out *printer, err error, changed int, unknown []string, repe
 		out.log(object{{"event", "uncertain"}, {"semaphore", name}}, termtext.Quote(name)+" may or may not have been changed")
 	}
 
+	// Unlike an outage or an interrupt, a rejection would only happen again.
+	if statusFor(err) == exitRejected {
+		repeat = "fix the cause and " + repeat
+	}
+
 	switch {
 	case len(unknown) > 0:
 		return fmt.Errorf("%w; %s to finish", err, repeat)
 	case changed > 0:
-		return fmt.Errorf("%w; only the printed changes were made, %s to finish", err, repeat)
+		return fmt.Errorf("%w; only the printed changes were made; %s to finish", err, repeat)
 	default:
 		return fmt.Errorf("%w; nothing was changed", err)
 	}

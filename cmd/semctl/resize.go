@@ -127,12 +127,12 @@ func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server,
 	if len(plan.Diffs)+plan.Unchanged+plan.Spared == 0 {
 		return noMatchError(opts.name)
 	}
+	if err := plan.Validate(ctx); err != nil {
+		return fmt.Errorf("%w; nothing was changed", err)
+	}
 
 	report := &resizeReport{out: out}
 	if opts.dryRun {
-		if err := plan.Validate(ctx); err != nil {
-			return err
-		}
 		for _, diff := range plan.Diffs {
 			if err := report.print(diff); err != nil {
 				return err

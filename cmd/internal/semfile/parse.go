@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
 	"regexp"
 	"slices"
@@ -205,16 +206,24 @@ func parseEntry(node *yaml.Node, nameKey string, extraKeys ...string) (Entry, er
 	if err := m.parse(keys); err != nil {
 		return Entry{}, err
 	}
-	lease := e.Settings.Lease.Value
-	maxLease := e.Settings.MaxLease.Value
-	if maxLease > 0 && lease > maxLease {
-		return Entry{}, e.Errorf("lease", "lease %s exceeds max-lease %s", formatDuration(lease), formatDuration(maxLease))
+	if err := e.CheckLease(); err != nil {
+		return Entry{}, e.Errorf("lease", "%w", err)
 	}
 
 	if groups := m.values["groups"]; groups != nil {
 		e.Groups, err = parseList(groups, "groups", parseGroup)
 	}
 	return e, err
+}
+
+// CheckLease returns an error if the default lease is longer than the maximum. A server would reject such settings.
+func (e Entry) CheckLease() error {
+	lease := e.Settings.Lease.Value
+	maxLease := e.Settings.MaxLease.Value
+	if maxLease > 0 && lease > maxLease {
+		return fmt.Errorf("lease %s exceeds max-lease %s", formatDuration(lease), formatDuration(maxLease))
+	}
+	return nil
 }
 
 func parseGroup(node *yaml.Node) (Group, error) {

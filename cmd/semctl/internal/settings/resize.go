@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 	"github.com/semserver/semserver/internal/admin"
 	"github.com/semserver/semserver/semaphore"
@@ -75,16 +76,19 @@ func (p *ResizePlan) OverrulesClients() bool {
 
 func (r Resize) spares(info client.Info) bool { return r.From != nil && info.Capacity != *r.From }
 
-// diff returns how r changes a semaphore, unless it spares it.
-func (r Resize) diff(info client.Info) Diff {
-	before := entryOf(info)
-	after := before
-	after.Settings = before.Settings.With(settingsOf(r.Settings))
-
+// result returns a semaphore as r leaves it, unless it spares it.
+func (r Resize) result(info client.Info) semfile.Entry {
+	after := entryOf(info)
+	after.Settings = after.Settings.With(settingsOf(r.Settings))
 	if r.Capacity != client.KeepCapacity {
 		after.Capacity = semaphore.SomeInt(r.Capacity)
 	}
-	values := compareValues(before.Values(), after.Values())
+	return after
+}
+
+// diff returns how the result differs from the semaphore.
+func (r Resize) diff(info client.Info) Diff {
+	values := compareValues(entryOf(info).Values(), r.result(info).Values())
 
 	// The same number is a change too if it came from the clients, because they can no longer change it.
 	if r.Capacity == info.Capacity && OverrulesClients(info, r.Capacity) {
@@ -108,6 +112,11 @@ func (r Resize) settingsFor(info client.Info) client.Settings {
 func (p *ResizePlan) Validate(ctx context.Context) error {
 	var changes []admin.Change
 	for _, info := range p.targets {
+		// The server validates only the command, and not how it fits the settings that the semaphore keeps.
+		if err := p.resize.result(info).CheckLease(); err != nil {
+			rejection := &client.Error{Code: "ERR", Message: err.Error()}
+			return fmt.Errorf("%s: %w; set --lease and --max-lease so that they fit", termtext.Quote(info.Name), rejection)
+		}
 		changes = append(changes, admin.ResizeChange(info.Name, p.resize.Capacity, p.resize.settingsFor(info)))
 	}
 
