@@ -286,10 +286,22 @@ func (a *acquisition) explain(reply *Error) error {
 		return ErrHolderInUse
 	case errors.Is(reply, ErrSuperseded) && a.exclusive:
 		return ErrHolderInUse // another process has taken over the ID
-	case errors.Is(reply, ErrNoSemaphore) && a.capacity == nil:
-		return fmt.Errorf("%w %q; create it, or pass a capacity", reply, a.name)
+	case errors.Is(reply, ErrNoSemaphore):
+		return &Error{Code: reply.Code, Message: fmt.Sprintf("no such semaphore %q; %s", a.name, a.noSemaphoreHint())}
 	}
 	return reply
+}
+
+// noSemaphoreHint replaces the advice of the server, which is worded for the Redis protocol.
+func (a *acquisition) noSemaphoreHint() string {
+	switch {
+	case a.capacity != nil:
+		return "it was deleted during the wait"
+	case a.group != "":
+		return "create it first, with a total capacity and a group limit"
+	default:
+		return "pass a capacity to create it"
+	}
 }
 
 // restartLease renews a grant before its work starts. A length of 0 keeps the grant's own. The length of the result is

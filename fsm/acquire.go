@@ -71,11 +71,16 @@ func (s *State) createAndAcquire(req *semaphore.Acquire, packed packedTemplate) 
 
 // createImplicit creates the semaphore for an Acquire, with all settings of the template.
 func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Template) (*semState, *semaphore.Error) {
-	capacity := req.Capacity
-	if template.Capacity.Set {
+	var capacity int64
+	switch {
+	case template.Capacity.Set:
 		capacity = template.Capacity.Value
-	} else if !req.Create {
-		return nil, semaphore.ErrNoSemaphore
+	case req.Create:
+		capacity = req.Capacity
+	case req.Group != "":
+		return nil, semaphore.ErrNoSemaphoreForGroup
+	default:
+		return nil, semaphore.ErrNoSemaphoreToAcquire
 	}
 
 	var settings semaphore.Settings

@@ -146,8 +146,7 @@ func (s *State) execute(request semaphore.Request) semaphore.Reply {
 	case semaphore.Delete:
 		return s.delete(&req)
 	case semaphore.Reconcile:
-		// There is nothing to repair, because free permits are computed and not stored.
-		return s.read(req.Key, func(*semState) any { return semaphore.Number(0) })
+		return s.reconcile(&req)
 	case semaphore.SetGroup:
 		return s.setGroup(&req)
 	case semaphore.Pause:

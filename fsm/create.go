@@ -107,7 +107,7 @@ func (s *State) revise(sem *semState) { s.mutable(sem).revision = s.nextRevision
 func (s *State) findToChange(key string, revision int64) (*semState, *semaphore.Error) {
 	sem := s.expireAndGet(key)
 	if sem == nil {
-		return nil, semaphore.ErrNoSemaphore
+		return nil, semaphore.ErrNoSemaphoreToChange
 	}
 	if revision != 0 && revision != sem.rec.revision {
 		return nil, semaphore.ErrRevision
@@ -159,6 +159,14 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	}
 	s.grantWaiters(sem)
 	return semaphore.Reply{Value: sem.usage()}
+}
+
+// reconcile has nothing to repair, because free permits are computed and not stored. Nor are there keys to adopt.
+func (s *State) reconcile(req *semaphore.Reconcile) semaphore.Reply {
+	if s.expireAndGet(req.Key) == nil {
+		return reject(semaphore.ErrNoSemaphoreToChange)
+	}
+	return semaphore.Reply{Value: semaphore.Number(0)}
 }
 
 // delete removes a semaphore and rejects its waiters.

@@ -75,6 +75,15 @@ var (
 	ErrDown        = &Error{CodeDown, "no leader can be reached; the request was not applied"}
 )
 
+// Forms of ErrNoSemaphore that name the fix for one kind of request.
+var (
+	ErrNoSemaphoreToAcquire = &Error{CodeNoSem, "no such semaphore; add CAPACITY to create it"}
+	ErrNoSemaphoreToChange  = &Error{CodeNoSem, "no such semaphore; check the name, or create it first"}
+
+	// ErrNoSemaphoreForGroup does not suggest CAPACITY, which is easily taken for the limit of the group.
+	ErrNoSemaphoreForGroup = &Error{CodeNoSem, "no such semaphore; create it first, with a capacity for all groups and a GROUPLIMIT for each"}
+)
+
 // OutOfRange returns the error for an argument that is negative or too large.
 func OutOfRange(name string) *Error { return Errorf(CodeInvalid, "%s is out of range", name) }
 

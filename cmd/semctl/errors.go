@@ -50,8 +50,7 @@ func nameError(name string, err error) error {
 		return nil
 	}
 	if errors.Is(err, client.ErrNoSemaphore) {
-		// Drop the client's text, which repeats the name and has advice for Go programs. hint adds advice for
-		// semctl.
+		// Drop the advice of the server or the client. noSemaphoreHint has that for semctl.
 		err = client.ErrNoSemaphore
 	}
 	return fmt.Errorf("%s: %w", termtext.Quote(name), err)
@@ -132,13 +131,9 @@ func hint(cmd *cobra.Command, err error) string {
 	// The client normally tests a new connection with SEM.PING. Redis does not know that command, and replies ERR.
 	handshakeFailed := errors.Is(err, client.ErrRejected) && errors.Is(err, &client.Error{Code: "ERR"})
 
-	forgotGlob := cmd.Flags().Lookup("glob") != nil && strings.Contains(cmd.Flags().Arg(0), "*")
-
 	switch {
-	case errors.Is(err, client.ErrNoSemaphore) && forgotGlob:
-		return "add --glob to use the name as a pattern"
-	case errors.Is(err, client.ErrNoSemaphore) && cmd.Name() == "acquire" && !cmd.Flags().Changed("capacity"):
-		return "add --capacity N to create it"
+	case errors.Is(err, client.ErrNoSemaphore):
+		return noSemaphoreHint(cmd)
 	case errors.Is(err, client.ErrHolderInUse):
 		return "use another --holder, or take over with --fresh"
 	case errors.Is(err, &client.Error{Code: "NOAUTH"}):
@@ -155,5 +150,36 @@ func hint(cmd *cobra.Command, err error) string {
 		return "this may be an HTTP or Redis port; semserver's client port is 7360 by default"
 	default:
 		return ""
+	}
+}
+
+// noSemaphoreHint suggests a fix for a command that has not found its semaphore, or returns "".
+func noSemaphoreHint(cmd *cobra.Command) string {
+	flags := cmd.Flags()
+	if flags.Lookup("glob") != nil && strings.Contains(flags.Arg(0), "*") {
+		return "add --glob to use the name as a pattern"
+	}
+
+	switch cmd.Name() {
+	case "run":
+		return "" // it adds the hint itself, because each --sem has its own --capacity
+	case "acquire":
+		return acquireHint(flags.Changed("capacity"), flags.Changed("group"))
+	case "reconcile":
+		return "in Redis mode, --capacity N adopts one that was created directly in Redis"
+	default:
+		return `check the name with "semctl list", or create it with "semctl create"`
+	}
+}
+
+// acquireHint is noSemaphoreHint for a request for a permit.
+func acquireHint(hasCapacity, hasGroup bool) string {
+	switch {
+	case hasCapacity:
+		return "it was deleted during the wait"
+	case hasGroup:
+		return `create it with "semctl create NAME TOTAL --group-limit N"`
+	default:
+		return "add --capacity N after its name to create it"
 	}
 }

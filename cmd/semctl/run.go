@@ -207,8 +207,8 @@ func (opts *runOptions) exitErrorFor(status int, err error) error {
 	}
 
 	err = nameError(failed.Limit.Name, failed.Err)
-	if errors.Is(err, client.ErrNoSemaphore) && failed.Limit.Capacity == 0 {
-		err = fmt.Errorf("%w (add --capacity N after its --sem to create it)", err)
+	if errors.Is(err, client.ErrNoSemaphore) {
+		err = fmt.Errorf("%w (%s)", err, acquireHint(failed.Limit.Capacity != 0, opts.request.group != ""))
 	}
 	return withStatus(err)
 }

@@ -103,6 +103,16 @@ func TestRedisModeExpiredRawLeaseGoesToWaiter(t *testing.T) {
 	redismode.AwaitPermits(t, r, 0, 1)
 }
 
+func TestRedisModeReconcileCommandAsksForTheCapacityOfRawKeys(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	c := testserver.StartRedisMode(t, r.URL(), "--reconcile-every", "1h").Dial()
+	r.MustDo(t, "RPUSH", "sem:k:permits", "1", "1")
+
+	c.Want("NOSEM no such semaphore; add CAPACITY to adopt one that was created directly in Redis", "SEM.RECONCILE", "k")
+	c.Want(1, "SEM.RECONCILE", "k", "CAPACITY", 3)
+}
+
 func TestRedisModeReconcileCommandRefillsTheList(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

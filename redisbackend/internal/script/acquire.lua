@@ -323,7 +323,7 @@ function Acquire.acquire(request)
   if not Sem.exists then
     local config = config_to_create(request)
     if not config then
-      return 'error', Errors.NO_SEMAPHORE
+      return 'error', Errors.NO_SEMAPHORE_TO_ACQUIRE
     end
     if not Work.allows(work(request) + Permits.fill_work(config.capacity)) then
       return 'deferred'

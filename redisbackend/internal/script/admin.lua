@@ -45,7 +45,7 @@ end
 -- change_error rejects a change unless the semaphore exists, and has the revision if_revision. 0 matches any.
 local function change_error(request)
   if not Sem.exists then
-    return Errors.NO_SEMAPHORE
+    return Errors.NO_SEMAPHORE_TO_CHANGE
   end
   if request.if_revision ~= 0 and request.if_revision ~= Sem.revision then
     return Errors.OTHER_REVISION
@@ -198,7 +198,7 @@ function Admin.reconcile(request)
   local free_before = Permits.free - Housekeeping.reclaimed
   if not Sem.exists then
     if not request.adopt then
-      return 'error', Errors.NO_SEMAPHORE
+      return 'error', Errors.NO_SEMAPHORE_TO_RECONCILE
     end
     if not may_create(request) then
       return 'deferred'

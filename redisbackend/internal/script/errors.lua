@@ -3,6 +3,9 @@
 
 local Errors = {
   NO_SEMAPHORE = 'NOSEM no such semaphore',
+  NO_SEMAPHORE_TO_ACQUIRE = 'NOSEM no such semaphore; add CAPACITY to create it',
+  NO_SEMAPHORE_TO_CHANGE = 'NOSEM no such semaphore; check the name, or create it first',
+  NO_SEMAPHORE_TO_RECONCILE = 'NOSEM no such semaphore; add CAPACITY to adopt one that was created directly in Redis',
   OUT_OF_MEMORY = 'OOM Redis is out of memory; the request was not applied',
   SUPERSEDED = 'SUPERSEDED a newer request from the same holder has replaced this one in the queue',
   HOLDER_IN_USE = 'INUSE another process uses this holder ID; use a new HOLDER, or add FRESH to take it over',

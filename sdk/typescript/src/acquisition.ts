@@ -165,10 +165,17 @@ export class Acquisition {
       case "UNBLOCKED":
         return new NoPermitError(reply.text);
       case "NOSEM":
-        return new ServerError(`NOSEM no such semaphore "${this.#name}"; pass a capacity`);
+        return new ServerError(`NOSEM no such semaphore "${this.#name}"; ${this.#noSemaphoreHint()}`);
       default:
         return rejection(reply.text);
     }
+  }
+
+  /** Replaces the advice of the server, which is worded for the Redis protocol. */
+  #noSemaphoreHint(): string {
+    if (this.#options.capacity !== undefined) return "it was deleted during the wait";
+    if (this.#options.group) return "create it first, with a total capacity and a group limit";
+    return "pass a capacity to create it";
   }
 
   /** A timeout and a SEM.CANCEL get the same reply. Only `early` tells them apart. */

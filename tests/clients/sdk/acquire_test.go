@@ -214,17 +214,22 @@ func TestOutOfMemoryNeverFailsOpen(t *testing.T) {
 func TestServerErrorsHaveCodes(t *testing.T) {
 	run(t, commonModes, func(f *fixture) {
 		c := f.client()
-		t := c.start("typo", "failopen=1")
-		t.want("ServerError:NOSEM")
-		if !strings.Contains(t.message, "typo") || !strings.Contains(t.message, "capacity") {
-			f.Errorf("got %q, want the name and the fix", t.message)
+		for option, fix := range map[string]string{"failopen=1": "a capacity to create it", "group=acme": "a group limit"} {
+			t := c.start("typo", option)
+			t.want("ServerError:NOSEM")
+			if !strings.Contains(t.message, "typo") || !strings.Contains(t.message, fix) {
+				f.Errorf("got %q, want the name and %q", t.message, fix)
+			}
 		}
 		c.start("s", "capacity=1", "permits=2").want("ServerError:TOOMANY")
 
 		// An error that ends a wait arrives as a result of SEM.POLL.
 		f.setCapacity("deleted", 0)
-		waiter := f.enqueue(c, "deleted", "failopen=1")
+		waiter := f.enqueue(c, "deleted", "capacity=1", "failopen=1")
 		f.do("SEM.DELETE", "deleted", "FORCE")
 		waiter.want("ServerError:NOSEM")
+		if !strings.Contains(waiter.message, "deleted during the wait") {
+			f.Errorf("got %q, want the cause", waiter.message)
+		}
 	})
 }

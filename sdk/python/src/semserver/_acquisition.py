@@ -79,7 +79,7 @@ class Acquisition:
                 answer = await self._engine.waits.submit(request)
             except ServerError as error:
                 if error.code == "NOSEM":
-                    raise ServerError(f"NOSEM no such semaphore {request.name!r}; pass a capacity") from None
+                    raise _no_semaphore(self._plan) from None
                 raise
 
             # A timeout and a SEM.CANCEL get the same reply. Only its time tells them apart.
@@ -139,6 +139,17 @@ class Acquisition:
                     await failover.call(command, within=failover.retry_window())
             except SemserverError:
                 return  # waits and leases expire anyway
+
+
+def _no_semaphore(plan: Plan) -> ServerError:
+    """Replace the advice of the server, which is worded for the Redis protocol."""
+    if plan.capacity is not None:
+        hint = "it was deleted during the wait"
+    elif plan.group:
+        hint = "create it first, with a total capacity and a group limit"
+    else:
+        hint = "pass a capacity to create it"
+    return ServerError(f"NOSEM no such semaphore {plan.name!r}; {hint}")
 
 
 def _no_permit(message: str, refusal: Refusal) -> NoPermitError:

@@ -19,6 +19,7 @@ class Plan:
     name: str
     arguments: Command  # for SEM.ACQUIRE
     capacity: int | None
+    group: str | None
     wait: float
     fail_open: bool
     fail_open_limit: float

@@ -66,6 +66,7 @@ def make_plan(name: str, options: AcquireOptions) -> Plan:
         name=text("name", name),
         arguments=tuple(arguments),
         capacity=given.get("capacity"),
+        group=given.get("group"),
         wait=seconds("wait", given.get("wait", math.inf), maximum=math.inf),
         fail_open=fail_open,
         fail_open_limit=limit,

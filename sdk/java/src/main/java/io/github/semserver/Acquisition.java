@@ -262,8 +262,21 @@ final class Acquisition {
         return switch (error.code()) {
             case "QUEUEFULL" -> new QueueFullException(error.text());
             case "UNBLOCKED" -> new NoPermitException(error.text());
-            case "NOSEM" -> new ServerException("NOSEM no such semaphore \"" + request.name() + "\"; set a capacity");
+            case "NOSEM" -> noSemaphore();
             default -> ServerException.of(error.text());
         };
+    }
+
+    /** Replaces the advice of the server, which is worded for the Redis protocol. */
+    private ServerException noSemaphore() {
+        String hint;
+        if (request.capacity() != null) {
+            hint = "it was deleted during the wait";
+        } else if (request.hasGroup()) {
+            hint = "create it first, with a total capacity and a group limit";
+        } else {
+            hint = "set a capacity to create it";
+        }
+        return new ServerException("NOSEM no such semaphore \"" + request.name() + "\"; " + hint);
     }
 }

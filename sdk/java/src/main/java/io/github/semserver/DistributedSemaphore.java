@@ -24,7 +24,8 @@ public final class DistributedSemaphore {
 
         this.session = session;
         this.options = options;
-        this.request = new Request(name, (Integer) options.get("CAPACITY"), arguments(options), failOpen);
+        var capacity = (Integer) options.get("CAPACITY");
+        this.request = new Request(name, capacity, options.containsKey("GROUP"), arguments(options), failOpen);
     }
 
     /** Limits the permits in use, unless an operator has set the capacity. Creates the semaphore if necessary. */

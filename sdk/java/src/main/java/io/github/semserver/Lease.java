@@ -106,7 +106,7 @@ final class Lease {
 
     /** Takes over a detached grant. The result fails with {@link PermitLostException} if the server no longer has it. */
     static CompletableFuture<Lease> resume(Session session, Handle handle) {
-        var request = new Request(handle.name(), null, List.of(), FailOpen.Policy.OFF);
+        var request = new Request(handle.name(), null, false, List.of(), FailOpen.Policy.OFF);
 
         // The work has failed open in the other process, and goes on without a permit.
         if (handle.token() == 0) {

@@ -8,4 +8,4 @@ import java.util.List;
  * @param capacity null if the request names none
  * @param arguments the options of SEM.ACQUIRE that are the same for every attempt
  */
-record Request(String name, Integer capacity, List<Object> arguments, FailOpen.Policy failOpen) {}
+record Request(String name, Integer capacity, boolean hasGroup, List<Object> arguments, FailOpen.Policy failOpen) {}
