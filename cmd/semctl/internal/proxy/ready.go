@@ -117,16 +117,29 @@ func (c *checker) checkLimit(ctx context.Context, limit semhttp.Limit) error {
 		return err
 	}
 	exists := err == nil
-	if err := c.checkSize(client.DemandOf(limit.Options...), info); err != nil {
+	missing := errors.Is(err, client.ErrNoSemaphore)
+
+	demand := client.DemandOf(limit.Options...)
+	if err := c.checkSize(demand, info); err != nil {
 		return err
 	}
 
 	// A trial is a write, and counts as an error in the server's metrics. So repeat it only after a change.
-	if existed, ok := c.passed[limit.Name]; ok && existed == exists {
+	existed, hasPassed := c.passed[limit.Name]
+	if hasPassed && existed == exists {
 		return nil
 	}
 	delete(c.passed, limit.Name)
-	if err := c.try(ctx, limit); err != nil {
+
+	// Ask for more permits than there are. The server checks the size last, so it finds every other mistake, and yet
+	// grants nothing.
+	permits := int64(semaphore.MaxCapacity)
+	if missing && demand.Capacity > 0 && !hasPassed {
+		// A real grant creates the semaphore, so that an operator can change it before the first request. SEM.CREATE would
+		// ignore templates, and overrule a later --capacity. If the semaphore is deleted later, the next request creates it.
+		permits = 1
+	}
+	if err := c.try(ctx, limit, permits); err != nil {
 		return err
 	}
 	c.passed[limit.Name] = exists
@@ -149,17 +162,16 @@ func (c *checker) checkSize(demand client.Demand, info client.Info) error {
 	return nil
 }
 
-// try sends an acquire like that of a request, but for more permits than there are. The server checks the size last. So it
-// finds every other mistake, and yet creates no semaphore and takes nothing from a rate.
-func (c *checker) try(ctx context.Context, limit semhttp.Limit) error {
-	options := slices.Concat(limit.Options, []client.Option{client.Permits(semaphore.MaxCapacity), client.Wait(0)})
+// try sends an acquire like that of a request, and releases what it gets. A lack of permits is no error.
+func (c *checker) try(ctx context.Context, limit semhttp.Limit, permits int64) error {
+	options := slices.Concat(limit.Options, []client.Option{client.Permits(permits), client.Wait(0)})
 	if c.config.Headers.Group != "" {
 		options = append(options, client.Group(trialGroup))
 	}
 
 	permit, err := c.config.Client.Acquire(ctx, limit.Name, options...)
 	switch {
-	case err == nil: // the semaphore has the highest possible capacity
+	case err == nil:
 		permit.Settle(0)
 		permit.ReleaseAsync()
 		return nil

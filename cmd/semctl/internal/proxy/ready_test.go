@@ -48,9 +48,15 @@ func TestReadyOnlyWhileTheSemaphoreExists(t *testing.T) {
 	f.awaitReadyz(http.StatusServiceUnavailable, "does not exist")
 }
 
-func TestReadyIfTheFirstRequestWillCreateTheSemaphore(t *testing.T) {
+func TestCapacityCreatesTheSemaphoreBeforeTheFirstRequest(t *testing.T) {
 	f := start(t, describe, withOptions(client.Capacity(2)), func(c *Config) { c.Limits[0].Name = "new" })
 	f.awaitReadyz(http.StatusOK, "ok")
+
+	info := must(f.client.Info(t.Context(), "new"))
+	if info.Capacity != 2 || info.CapacitySource != client.CapacityFromClients {
+		t.Errorf("got the capacity %d from %s, want 2 from the clients", info.Capacity, info.CapacitySource)
+	}
+	must(f.client.Acquire(t.Context(), "new", client.Permits(2), client.Wait(10*time.Second))).ReleaseAsync()
 }
 
 func TestNotReadyIfRequestsAreTooLarge(t *testing.T) {
