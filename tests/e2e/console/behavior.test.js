@@ -46,6 +46,16 @@ async function submitOvertaken(page, verb, action, otherChange) {
   assert.equal((await firstResponse).status(), 409);
 }
 
+browserTest("a wait without a timeout never times out", async (t, open) => {
+  const server = await startServer(t, { flags: ["--max-wait", "876000h"] });
+  await server.acquire("db", "first", { capacity: 1 });
+  await server.enqueue("db", "patient", { wait_ms: 876_000 * 3_600_000 });
+
+  const page = await open(server);
+  await page.getByRole("link", { name: "db" }).click();
+  await shows(column(section(page, "Queue"), "Times out in"), ["Never"]);
+});
+
 for (const { mode, start, links, groupButtons } of [
   { mode: "cluster", start: startServer, links: ["Semaphores", "Nodes"], groupButtons: ["Add group"] },
   { mode: "Redis", start: startRedisMode, links: ["Semaphores"], groupButtons: [] },
@@ -69,7 +79,8 @@ for (const { mode, start, links, groupButtons } of [
     await shows(page.locator("nav a"), links);
     await shows(page.locator(".heading button"), ["Edit settings", ...groupButtons, "Pause", "Delete"]);
     await says(section(page, "Why requests wait"), /No permit is free \(1 of 1 held\).*The oldest holder, “second”/);
-    await says(section(page, "Recent events"), /Forced release“first”( held 1 permit for \w+)? · by default/);
+    await says(section(page, "Recent events"), /Forced release“first”( held 1 permit for \w+)?/);
+    assert.doesNotMatch(await section(page, "Recent events").textContent(), /by default/);
 
     await button(page, "Cancel last").click();
     await submit(page, "Cancel the wait");

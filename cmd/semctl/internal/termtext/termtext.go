@@ -2,7 +2,6 @@ package termtext
 
 import (
 	"encoding/json"
-	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -31,12 +30,12 @@ func (b Bytes) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string][]byte{"base64": []byte(b)})
 }
 
-// FormatDuration rounds d to a few characters: 40ms, 1.3s, 12s, 1h4m. The largest duration, which
-// stands for a lease that does not expire, is "never".
+// FormatDuration rounds d to a few characters: 40ms, 1.3s, 12s, 1h4m. More than 50 years are "never". That covers
+// a lease that does not expire, and a wait without a timeout, for which clients ask for 100 years.
 func FormatDuration(d time.Duration) string {
 	unit := time.Minute
 	switch {
-	case d == math.MaxInt64:
+	case d > 50*365*24*time.Hour:
 		return "never"
 	case d < time.Second:
 		unit = time.Millisecond

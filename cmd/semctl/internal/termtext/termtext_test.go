@@ -27,7 +27,7 @@ func TestBytesKeepsInvalidUTF8(t *testing.T) {
 func TestFormatDuration(t *testing.T) {
 	for in, want := range map[string]string{
 		time.Duration(1<<63 - 1).String(): "never", "0s": "0s", "40.4ms": "40ms", "1.26s": "1.3s", "12.4s": "12s", "10m": "10m",
-		"59m59.9s": "1h", "1h4m10s": "1h4m", "1h10m": "1h10m",
+		"59m59.9s": "1h", "1h4m10s": "1h4m", "1h10m": "1h10m", "8760h": "8760h", "875999h59m": "never",
 	} {
 		d, _ := time.ParseDuration(in)
 		if got := FormatDuration(d); got != want {

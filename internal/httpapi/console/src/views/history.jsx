@@ -129,7 +129,8 @@ export function eventText(event) {
     (group || (group === "" && holder === undefined)) && t.event.group(groupName(event)),
     paused_ms > 0 && t.event.pausedFor(formatDuration(paused_ms)),
     ...changes.map(changeText),
-    user && t.event.by(user),
+    // Without ACL users, every client is the user "default", so that name says nothing.
+    user && user !== "default" && t.event.by(user),
   ];
   return parts.filter(Boolean).join(" · ");
 }

@@ -9,6 +9,9 @@ import { clientName, groupName, groupReason, looksStuck } from "../reasons.js";
 import { bucketWithBurst, durationText } from "../settings.js";
 import * as actions from "./actions.jsx";
 
+/** A client that waits without a timeout asks for the longest wait, which is 100 years. */
+const ENDLESS_MS = 50 * 365 * 24 * 3600 * 1000;
+
 const CLIENT = {
   label: t.label,
   kind: "name",
@@ -134,7 +137,11 @@ function Queue({ semaphore, waiters, incomplete, positions, time, grouped, coste
       cell: (row) => (row.priority_ms ? durationText(row.priority_ms) : NONE),
     },
     { label: t.waited, kind: "number", cell: (row) => <Clock since={time - row.waited_ms} /> },
-    { label: t.timesOutIn, kind: "number", cell: (row) => <Clock until={time + row.remaining_ms} /> },
+    {
+      label: t.timesOutIn,
+      kind: "number",
+      cell: (row) => (row.remaining_ms > ENDLESS_MS ? t.never : <Clock until={time + row.remaining_ms} />),
+    },
     may("sem.cancel") && {
       label: t.actions,
       kind: "action",
