@@ -134,6 +134,7 @@ func (p *Permit) Release() error { return p.end(p.state.release) }
 
 // ReleaseAsync is like Release, but does not wait for the server's reply, and so reports no error. It suits a request
 // handler, whose caller should not wait for the release. [Client.Close] waits up to a second for such releases.
+// If the release fails after [Permit.Settle], the client logs the cost.
 //
 // The release is sent before any later request of this client, unless the connection is down or congested. If the permit
 // was granted without waiting, the release waits up to 2 ms for such a request, so that the server can fsync both at once.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -187,6 +188,25 @@ func TestReleaseAsyncDoesNotWaitButCloseDoes(t *testing.T) {
 	network.Restore()
 	c.Close()
 	f.await("in_use", 0)
+}
+
+func TestReleaseAsyncLogsACostThatItCannotSettle(t *testing.T) {
+	for name, reply := range map[string]string{"outage": down, "expired": zero} {
+		t.Run(name, func(t *testing.T) {
+			var log testutil.LogBuffer
+			c := open(t, Config{
+				Addrs:        []string{scripted(t, granted, reply).Addr()},
+				RetryTimeout: 2 * time.Second,
+				Logger:       slog.New(slog.NewTextHandler(&log, nil)),
+			})
+			p := acquire(t, c, Wait(0), Group("acme"))
+
+			p.Settle(3)
+			p.ReleaseAsync()
+
+			testutil.Until(t, "the cost is logged", func() bool { return strings.Contains(log.String(), "group=acme cost=3") })
+		})
+	}
 }
 
 func TestReleaseAsyncIsRepeatedAfterATemporaryError(t *testing.T) {

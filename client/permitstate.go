@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -304,14 +305,29 @@ func (s *permitState) releaseAsync() {
 		if sent {
 			select {
 			case reply := <-answered:
+				if reply == int64(0) {
+					s.warnIfUnsettled(ErrNotHeld)
+				}
 				if _, failed := reply.(*Error); !failed {
 					return
 				}
 			case <-state.conn.ctx.Done():
 			}
 		}
-		_ = s.release() // if this fails too, the lease expires
+
+		// If this fails too, the lease expires. With FailOpen, release does not report a loss.
+		err := s.release()
+		s.warnIfUnsettled(cmp.Or(err, s.lostErr()))
 	}()
+}
+
+// warnIfUnsettled logs the error, if any, of a release that has carried a real cost and has no caller to report to.
+func (s *permitState) warnIfUnsettled(err error) {
+	if err == nil || s.realCost == nil {
+		return
+	}
+	s.client.logger.Warn("semserver: a release has failed, so the budget may keep the estimate and not the real cost",
+		"semaphore", s.request.name, "group", s.request.group, "cost", *s.realCost, "error", err)
 }
 
 // releaseAt finishes Permit.ReleaseAt.
