@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import type { WaitReason } from "./admin.js";
 import { onAbort } from "./async.js";
+import { performance } from "./clock.js";
 import type { Context } from "./context.js";
 import {
   isUnreachable,

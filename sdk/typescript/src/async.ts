@@ -1,5 +1,7 @@
 // Helpers for promises, timers and signals. No timer here keeps the process alive; `Lifetime` decides that.
 
+import { clearInterval, setInterval, setTimeout } from "./clock.js";
+
 /** Node.js fires longer timers immediately. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 

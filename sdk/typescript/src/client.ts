@@ -19,6 +19,7 @@ import {
   type Waiter,
 } from "./admin.js";
 import { sleep } from "./async.js";
+import { performance } from "./clock.js";
 import { RETRY_DELAY_MS } from "./commands.js";
 import type { Context } from "./context.js";
 import { hasCode, ServerError } from "./errors.js";

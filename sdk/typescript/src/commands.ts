@@ -1,4 +1,5 @@
 import { startTimer } from "./async.js";
+import { performance } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { rejection, UnavailableError, unanswered } from "./errors.js";
 import { type Command, ErrorReply, type Reply } from "./resp.js";

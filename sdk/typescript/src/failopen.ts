@@ -1,3 +1,4 @@
+import { performance } from "./clock.js";
 import { isUnreachable, warn } from "./errors.js";
 import type { Failover } from "./failover.js";
 import type { AcquireOptions } from "./options.js";

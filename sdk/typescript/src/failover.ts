@@ -1,6 +1,7 @@
 import { EventEmitter } from "node:events";
 import type { Address } from "./address.js";
 import { clamp, type Deferred, deferred, sleep, startTimer, Watchdog } from "./async.js";
+import { clearInterval, clearTimeout, performance, setImmediate, setInterval } from "./clock.js";
 import { Commands, type Result, type SendOptions } from "./commands.js";
 import type { Connection } from "./connection.js";
 import { Dialer, MIN_PAUSE_MS, summarize } from "./dialer.js";

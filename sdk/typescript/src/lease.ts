@@ -1,4 +1,5 @@
 import { MAX_TIMER_MS, startTimer, Watchdog } from "./async.js";
+import { clearTimeout, performance } from "./clock.js";
 import type { Result, SendOptions } from "./commands.js";
 import type { Context } from "./context.js";
 import { isUnreachable, PermitLostError, warn } from "./errors.js";

@@ -1,4 +1,5 @@
 import { MAX_TIMER_MS, startTimer } from "./async.js";
+import { clearInterval, clearTimeout, setInterval } from "./clock.js";
 import { SemserverError } from "./errors.js";
 
 /** How long `close` waits for releases and cleanups. */

@@ -103,8 +103,8 @@ export class Permit {
 
   /** Calls `listener` once if the permit is or gets lost, also if that does not abort `signal`. */
   onLost(listener: (error: PermitLostError) => void): void {
-    // In a microtask, an exception from the listener cannot disturb the client.
-    this.#lease?.onLoss(({ error }) => queueMicrotask(() => listener(error)));
+    // In a microtask, an exception from the listener cannot disturb the client. Jest fakes `queueMicrotask`.
+    this.#lease?.onLoss(({ error }) => void Promise.resolve().then(() => listener(error)));
   }
 
   /**

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { parseAddresses } from "./address.js";
 import { Client } from "./client.js";
+import { performance } from "./clock.js";
 import { SemserverError } from "./errors.js";
 import { Failover } from "./failover.js";
 import { Lifetime } from "./lifetime.js";

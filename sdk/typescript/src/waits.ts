@@ -1,4 +1,5 @@
 import { clamp, deferred, startTimer } from "./async.js";
+import { performance } from "./clock.js";
 import { RETRY_DELAY_MS, RetryDeadline } from "./commands.js";
 import type { Connection } from "./connection.js";
 import { UnavailableError, unanswered } from "./errors.js";

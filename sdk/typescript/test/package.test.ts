@@ -54,6 +54,23 @@ test("the test server loads in both forms, and does not keep its process alive",
   );
 });
 
+test("a lease is renewed while the application fakes the timers", () => {
+  const code = `const { setTimeout: sleep } = require("node:timers/promises");
+    const fake = () => { throw new Error("the client has used a fake timer"); };
+    const fakes = {};
+    for (const kind of ["Timeout", "Interval", "Immediate"]) fakes["set" + kind] = fakes["clear" + kind] = fake;
+
+    Object.assign(globalThis, fakes, { queueMicrotask: fake, performance: { now: fake } });
+    const { Client } = require("@semserver/client");
+    Object.assign(require("node:timers"), fakes);
+
+    const client = new Client();
+    client.withPermit("faked", { capacity: 1, leaseMs: 3000 }, () => sleep(3500))
+      .then(() => client.close())
+      .then(() => console.log("released"));`;
+  assert.equal(runFile("faked.cjs", code), "released");
+});
+
 test("instanceof works on errors from the other form", () => {
   const code = `import assert from "node:assert/strict";
     import { createRequire } from "node:module";
