@@ -148,7 +148,7 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 	}
 	cmd.SuggestionsMinimumDistance = 2
 	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
-		return fmt.Errorf("unknown command %q; did you mean %q?", args[0], similar[0])
+		return fmt.Errorf(`unknown command %q; did you mean "%s"?`, args[0], strings.Join(similar, `" or "`))
 	}
 	return fmt.Errorf("unknown command %q", args[0])
 }

@@ -103,8 +103,8 @@ func TestParseErrors(t *testing.T) {
 	long := strings.Repeat("x", semaphore.MaxName+1)
 	for line, want := range map[string]string{
 		"SEM.ACQUIRE k HOLDER":                       "HOLDER needs a value",
-		"SEM.ACQUIRE k NONSENSE 1":                   "unknown option 'NONSENSE'",
-		"SEM.ACQUIRE k FORCE":                        "unknown option 'FORCE'",
+		"SEM.ACQUIRE k NONSENSE 1":                   "unknown option 'NONSENSE'; SEM.HELP shows the syntax",
+		"SEM.ACQUIRE k FORCE":                        "unknown option 'FORCE'; SEM.HELP shows the syntax",
 		"SEM.ACQUIRE k LEASE 5000 LEASE 6000":        "LEASE is given twice",
 		"SEM.ACQUIRE k HOLDER h LEASE 5 PERSIST":     "LEASE and PERSIST are mutually exclusive",
 		"SEM.ACQUIRE k PERSIST":                      "PERSIST needs a HOLDER, so that the permit can be released if the reply is lost",
@@ -126,7 +126,7 @@ func TestParseErrors(t *testing.T) {
 		"SEM.CREATE k 1 MINTOKEN 4503599627370497":   "MINTOKEN must be a whole number from 0 to 4503599627370496",
 		"SEM.CREATE k 1 IFABSENT IFABSENT":           "IFABSENT is given twice",
 		"SEM.RESIZE k 1 MAXHOLD -1":                  "MAXHOLD must be a whole number of milliseconds from 0 to 3153600000000",
-		"SEM.RESIZE k 1 MINTOKEN 1":                  "unknown option 'MINTOKEN'",
+		"SEM.RESIZE k 1 MINTOKEN 1":                  "unknown option 'MINTOKEN'; SEM.HELP shows the syntax",
 		"SEM.RELEASE k h TOKEN 0":                    "TOKEN must be a whole number from 1 to 9007199254740991",
 		"SEM.CHECK k h 0":                            "token must be a whole number from 1 to 9007199254740991",
 		"SEM.RENEW k h LEASE 0":                      "LEASE must be a whole number of milliseconds from 1 to 86400000, the server's --max-lease",

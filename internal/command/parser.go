@@ -105,7 +105,7 @@ func (p *Parser) nextOption() bool {
 		return true
 	}
 
-	p.failf("unknown option '%s'", Escape(string(word)))
+	p.failf("unknown option '%s'; SEM.HELP shows the syntax", Escape(string(word)))
 	return false
 }
 

@@ -201,7 +201,7 @@ func (f *fixture) queue(n int64) (polls []exchange) {
 func TestBadRequestsChangeNothing(t *testing.T) {
 	f := newFixture(t, "")
 	for request, message := range map[string]string{
-		`/acquire {"wait":1}`:                             "unknown field",
+		`/acquire {"wait":1}`:                             "the fields are: holder, owner,",
 		`/acquire {"permits":"1"}`:                        "must be an integer",
 		`/acquire {"permits":0}`:                          "PERMITS must be",
 		`/acquire {"holder":1}`:                           "must be a string",

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // A field maps a member of a JSON body to arguments of a SEM command. This package checks only the type of the value.
@@ -91,11 +92,15 @@ func parseObject(body []byte, fields []field) (map[string]json.RawMessage, error
 		return nil, invalidf("field %.64q is given twice", name)
 	}
 
+	known := make([]string, len(fields))
+	for i, f := range fields {
+		known[i] = f.name
+	}
+
 	// Sorted, so that the same request always gets the same error.
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		known := slices.ContainsFunc(fields, func(f field) bool { return f.name == name })
-		if !known {
-			return nil, invalidf("unknown field %.64q", name)
+		if !slices.Contains(known, name) {
+			return nil, invalidf("unknown field %.64q; the fields are: %s", name, strings.Join(known, ", "))
 		}
 		if string(members[name]) == "null" {
 			delete(members, name)

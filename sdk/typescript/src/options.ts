@@ -102,7 +102,9 @@ export const checkCount = integerFrom(0);
 export function checkOptions<T extends object>(options: T, checks: Checks<T>): void {
   checkObject("options", options);
   for (const [name, value] of Object.entries(options)) {
-    if (!Object.hasOwn(checks, name)) throw new TypeError(`unknown option "${name}"`);
+    if (!Object.hasOwn(checks, name)) {
+      throw new TypeError(`unknown option "${name}" (options: ${Object.keys(checks).join(", ")})`);
+    }
     if (value !== undefined) checks[name as keyof T](name, value);
   }
 }

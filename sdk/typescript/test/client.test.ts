@@ -287,7 +287,7 @@ test("tokens above the largest MINTOKEN are exact", async ({ name }) => {
 
 test("invalid options are rejected", async ({ name }) => {
   const cases: [unknown, RegExp][] = [
-    [{ wait: 5 }, /unknown option "wait"/],
+    [{ wait: 5 }, /unknown option "wait".*waitMs/],
     [{ waitMs: Number.NaN }, /waitMs must be a number/],
     [{ waitMs: "5" }, /waitMs must be a number/],
     [{ leaseMs: 30 }, /leaseMs must be at least 200/],
