@@ -125,15 +125,13 @@ end
 -- heartbeat records that the caller is alive and has waiters. Its outbox must have been delivered.
 function Servers.heartbeat()
   local id = Call.caller.id
-  cache[id] = {
-    id = id,
-    heartbeat_at = Call.now,
-    last_call = Call.number,
-    evicted = false,
-    outbox = {},
-    outbox_work = 0,
-    changed = true,
-  }
+  local caller = cache[id] or {id = id, outbox = {}, outbox_work = 0}
+  caller.heartbeat_at = Call.now
+  caller.last_call = Call.number
+  caller.evicted = false
+  caller.changed = true
+  cache[id] = caller
+
   Sem.queue_due_at = Call.now + Servers.TIMEOUT_MS
   Servers.in_use = true
 end
