@@ -6,12 +6,15 @@ import (
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/semtest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 
 func openForContract(t *testing.T, url string) *Engine {
-	return open(t, url, func(cfg *Config) { cfg.Limits = semtest.Limits() })
+	e := open(t, url, func(cfg *Config) { cfg.Limits = semtest.Limits() })
+	e.env.leaveTimeout = testutil.Timeout // or a stall of Redis would end a short wait as UNCERTAIN
+	return e
 }
 
 func TestContract(t *testing.T) {

@@ -22,7 +22,9 @@ type env struct {
 	submit func(...conn.Call)
 	send   func(conn.Call, time.Time)
 
-	maxBlocking time.Duration // the constant of that name, except in tests
+	// These are the constants in wait.go, except in tests.
+	maxBlocking  time.Duration
+	leaveTimeout time.Duration
 
 	contended  chan string // semaphores whose queue competes with raw clients; see rawclients.go
 	admissions admissionControl
@@ -42,10 +44,11 @@ func newEnv(cfg Config) (*env, error) {
 		return nil, fmt.Errorf("key layout: %w", err)
 	}
 	e := &env{
-		Config:      cfg,
-		layout:      layout,
-		maxBlocking: maxBlocking,
-		contended:   make(chan string, maxContended),
+		Config:       cfg,
+		layout:       layout,
+		maxBlocking:  maxBlocking,
+		leaveTimeout: leaveTimeout,
+		contended:    make(chan string, maxContended),
 		caller: script.Caller{
 			ID:      fmt.Sprintf("%016x", rand.Uint64()),
 			Library: script.NewLibrary(),

@@ -144,7 +144,7 @@ func (w *worker) add(o *op, began time.Time) {
 		o.Ticket = w.env.sequence.Add(1)
 		if acquire.Wait > 0 {
 			o.wait = &wait{began: began}
-			o.deadline = began.Add(acquire.Wait + leaveTimeout)
+			o.deadline = began.Add(acquire.Wait + w.env.leaveTimeout)
 			serverWaiters := w.env.waiters.Add(1)
 			o.ServerFull = serverWaiters > int64(w.env.Limits.MaxWaitersAll)
 		}
@@ -223,7 +223,7 @@ func (w *worker) abandon(o *op, notApplied error) {
 func (w *worker) tick(now time.Time, heartbeat bool) {
 	// When thousands of waiters leave at once, their Leaves take many calls. As long as Redis keeps answering those,
 	// the deadlines of leaving waiters are not enforced.
-	draining := !w.failing() && now.Sub(w.backlogAt) < leaveTimeout
+	draining := !w.failing() && now.Sub(w.backlogAt) < w.env.leaveTimeout
 
 	ops := slices.Concat(w.inFlight, w.pending)
 	if !draining {
@@ -270,7 +270,7 @@ func (w *worker) enforceDeadlines(o *op, now time.Time) {
 
 	// o.deadline lies after the end of the whole WAIT. A client that has canceled its wait early must not wait that
 	// long for a Redis that is failing, so its Leave has a deadline of its own.
-	leaveIsOverdue := o.wait.isLeaving() && now.Sub(o.wait.leftAt) > leaveTimeout
+	leaveIsOverdue := o.wait.isLeaving() && now.Sub(o.wait.leftAt) > w.env.leaveTimeout
 	if leaveIsOverdue && w.failing() {
 		w.abandon(o, errUnavailable)
 		return
