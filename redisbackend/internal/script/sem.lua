@@ -40,7 +40,7 @@ local Sem = {
 
 -- The next four lists name the sparse fields, besides those four counters.
 
--- SETTINGS are the options of SEM.CREATE, or 0 if not set. docs/guides/redis.md lists them for operators.
+-- SETTINGS are the options of SEM.CREATE, or 0 if not set. docs/guides/redis.md promises operators these names.
 Sem.SETTINGS = {
   'lease_ms',
   'max_lease_ms',
