@@ -166,7 +166,7 @@ func (p *partition) setRules(rules ...any) {
 func TestRedisModeMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
-	lock := newHeldLock(t, s.URL())
+	c := testserver.StartRedisMode(t, s.URL()).Dial()
 	s.Watchers[1].Kill()
 	s.Watchers[2].Kill()
 	testutil.Until(t, "the last Sentinel misses the others", func() bool {
@@ -175,18 +175,19 @@ func TestRedisModeMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
 	})
 
 	awaitHealthCheck(t, s.Servers[0])
-	awaitReady(lock.holder)
-	lock.handOver()
+	awaitReady(c)
+	c.Acquire("k", "CAPACITY", 1)
 
 	s.Servers[2].Kill()
-	awaitNotReady(lock.holder, "no Sentinel confirms it")
+	awaitNotReady(c, "no Sentinel confirms it")
 }
 
-// awaitHealthCheck waits until the only server of r has begun and finished a health check.
+// awaitHealthCheck waits until the only server of r has begun and finished a health check. That server must be idle,
+// because its calls increment the write counter too.
 func awaitHealthCheck(t *testing.T, r *redisd.Server) {
 	t.Helper()
-	before := r.Calls("pexpire")
-	testutil.Until(t, "two health checks have begun", func() bool { return r.Calls("pexpire") >= before+2 })
+	before := r.Calls("incrby")
+	testutil.Until(t, "two health checks have begun", func() bool { return r.Calls("incrby") >= before+2 })
 }
 
 // A replica that is stopped keeps its connection, like one behind a partition.
