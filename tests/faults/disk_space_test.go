@@ -125,6 +125,14 @@ func TestPartitionsOfTheLeaderDoNotFillItsDisk(t *testing.T) {
 	}
 }
 
+func TestNewNodeRejectsVolumeThatIsTooSmall(t *testing.T) {
+	t.Parallel()
+	n := testserver.Config{NoRace: true}.New(t)
+	n.DataDir = mountVolume(t, 60)
+	n.Launch()
+	n.AwaitFailure("needs at least 100 MiB, but only 60 MiB are free")
+}
+
 func TestNodeStartsOnVolumeThatAnotherProgramHasFilled(t *testing.T) {
 	t.Parallel()
 	volume := mountVolume(t, 250)
@@ -172,10 +180,12 @@ func TestFollowerInstallsSnapshotWithoutRoomForASegment(t *testing.T) {
 	t.Parallel()
 	cluster := testserver.Config{NoRace: true}.NewCluster(t, 3)
 	small := cluster.Nodes[2]
-	small.DataDir = mountVolume(t, 20)
+	volume := mountVolume(t, 120)
+	small.DataDir = filepath.Join(volume, "data")
 	cluster.Start()
 	cluster.AwaitMembers(3)
 	small.Kill()
+	noError(t, os.WriteFile(filepath.Join(volume, "filler"), make([]byte, 100<<20), 0o600))
 
 	// Until a restart, raft-wal still serves the entries that a snapshot has deleted from its current segment.
 	noError(t, growLog(cluster.Leader(), 30))

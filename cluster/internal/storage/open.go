@@ -94,6 +94,10 @@ func prepareDir(opts Options) error {
 	if err := mkdirAll(opts.Dir); err != nil {
 		return fmt.Errorf("create data directory (--data-dir): %w", err)
 	}
+	if free := freeSpace(opts.Dir); free < minInitialBytes {
+		return fmt.Errorf("new data directory %s needs at least %d MiB, but only %d MiB are free; "+
+			"free some space or choose a larger volume (--data-dir)", opts.Dir, minInitialBytes>>20, free>>20)
+	}
 	return checkNoForeignFiles(opts.Dir)
 }
 

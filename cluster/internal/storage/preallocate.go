@@ -19,6 +19,9 @@ const (
 	spareFile           = "spare"
 	// minFreeBytes is the space that the log leaves for the term, the list of segments and a small snapshot.
 	minFreeBytes = 4 << 20
+	// minInitialBytes is the free space that a new data directory requires. The log shrinks only by whole segments, so
+	// it needs room for a full one and for the entries that a snapshot leaves in the next.
+	minInitialBytes = 100 << 20
 )
 
 // allocatedSize is the file size of a segment until it is closed. It includes space for the write that crosses the size
