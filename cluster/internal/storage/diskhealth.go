@@ -85,9 +85,9 @@ func needsRestart(op diskOp, err error, failingFor time.Duration) bool {
 		return true
 	}
 
-	// Nothing was written, and the log goes on as soon as there is space.
+	// The log is intact and the old bound still holds, so the node goes on as soon as there is space.
 	full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-	if op == opReserve && full {
+	if full && (op == opReserve || op == opLowerBound) {
 		return false
 	}
 	return failingFor >= maxFailure

@@ -67,6 +67,7 @@ func TestOnlyALastingFailureIsFatal(t *testing.T) {
 			want    error
 		}{
 			{opReserve, syscall.ENOSPC, 100, nil},
+			{opLowerBound, syscall.ENOSPC, 100, nil},
 			{opAppend, syscall.EIO, 29, nil},
 			{opAppend, nil, 1, nil},
 			{opAppend, syscall.EIO, 29, nil},

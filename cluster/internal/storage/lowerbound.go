@@ -60,7 +60,7 @@ func (b *lowerBound) save() error {
 	return err
 }
 
-// trySave saves a raised bound. A failure is harmless: the old bound still holds.
+// trySave saves a raised bound. After a failure the old bound still holds, and run tries again.
 func (b *lowerBound) trySave() { _ = b.save() }
 
 // run saves the bound periodically. It retries a failed write sooner, because the node is not ready
