@@ -18,7 +18,7 @@ func TestStableStoreErrorExitsWithoutStackTrace(t *testing.T) {
 	n := testserver.Start(t)
 	n.BreakDisk()
 	n.Dial().MustSend("SEM.CREATE", "pool", 1)
-	n.AwaitFailure("cannot fsync", "cannot write CurrentTerm to raft.db")
+	n.AwaitFailure("cannot write to disk", "cannot write CurrentTerm to raft.db")
 }
 
 // A file survives a power cut only if every directory on its path has been fsynced.

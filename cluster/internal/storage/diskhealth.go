@@ -165,7 +165,7 @@ func (h *diskHealth) report() {
 	}
 	if now.Sub(h.lastLogged) >= healthLogInterval {
 		h.lastLogged = now
-		h.logger.Error("cannot fsync", "error", err, "duration", now.Sub(h.outageStart).Round(time.Second))
+		h.logger.Error("cannot write to disk", "error", err, "duration", now.Sub(h.outageStart).Round(time.Second))
 	}
 }
 
