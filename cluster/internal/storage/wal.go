@@ -35,6 +35,8 @@ type wal struct {
 
 // openWAL repairs and opens a log that has passed the integrity check.
 func openWAL(list *segmentList, scan logScan, salt []byte, logger hclog.Logger) (*wal, error) {
+	// This must precede repairTail, which changes the segments of scan.state in place. After that, scan.state is no
+	// longer the list that is on disk.
 	list.committed(scan.state)
 	if err := list.repairTail(scan); err != nil {
 		return nil, err
