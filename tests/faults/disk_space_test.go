@@ -85,6 +85,8 @@ func fillVolume(t *testing.T, volume string) {
 func growLog(n *testserver.Node, mib int) error {
 	const pipelined = 16
 	c := n.Dial()
+	defer c.Close()
+
 	name := strings.Repeat("x", 1024)
 	for written := 0; written < mib<<20; written += pipelined * 3 * len(name) {
 		for range pipelined {
@@ -104,7 +106,19 @@ func TestPartitionsOfTheLeaderDoNotFillItsDisk(t *testing.T) {
 	t.Parallel()
 	cluster := startCluster(t, 3)
 	n := cluster.Leader()
-	for range 6 {
+	segments := func() int {
+		files, err := filepath.Glob(filepath.Join(n.DataDir, "wal", "*.wal"))
+		noError(t, err)
+		return len(files)
+	}
+
+	// On a busy machine, the leader may step down before the request arrives. Such a round replaces nothing.
+	const wantSegments = 7
+	for round := 0; segments() < wantSegments; round++ {
+		if round == 30 {
+			t.Fatalf("got %d segments after %d partitions, want %d", segments(), round, wantSegments)
+		}
+
 		testutil.Until(t, "the same node leads again", func() bool {
 			leader := cluster.Leader()
 			if leader != n {
