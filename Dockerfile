@@ -31,6 +31,6 @@ ENV SEMSERVER_LISTEN=0.0.0.0:7360 \
     SEMSERVER_HTTP=0.0.0.0:7362 \
     SEMSERVER_DATA_DIR=/data
 
-# A graceful shutdown takes up to SEMSERVER_SHUTDOWN_TIMEOUT (10s), plus a few seconds to close the
+# A graceful shutdown takes up to 10 seconds, plus a few more to close the
 # backend. Allow for both with `docker stop -t 20`.
 ENTRYPOINT ["/usr/local/bin/semserver"]
