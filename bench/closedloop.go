@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -21,13 +22,14 @@ type closedLoop struct {
 	keep    bool          // never release
 }
 
-// runFor runs the load for leadIn and then for duration. It returns the grants per second of the second part.
-func (l closedLoop) runFor(ctx context.Context, s server, sem rawSemaphore, leadIn, duration time.Duration) (float64, error) {
+// runFor runs the load for leadIn and then for duration. It returns the grants per second of the second part, and the
+// longest wait that ended after the first.
+func (l closedLoop) runFor(ctx context.Context, s server, sem rawSemaphore, leadIn, duration time.Duration) (float64, time.Duration, error) {
 	from := time.Now().Add(leadIn)
 	until := from.Add(duration)
 
 	var counted atomic.Int64
-	err := l.run(ctx, s, sem, func() int {
+	longestWait, err := l.run(ctx, s, sem, from, func() int {
 		now := time.Now()
 		if now.After(until) {
 			return 0
@@ -37,7 +39,7 @@ func (l closedLoop) runFor(ctx context.Context, s server, sem rawSemaphore, lead
 		}
 		return l.depth
 	})
-	return float64(counted.Load()) / duration.Seconds(), err
+	return float64(counted.Load()) / duration.Seconds(), longestWait, err
 }
 
 // runCount sends a number of acquires, and returns the grants per second.
@@ -45,7 +47,7 @@ func (l closedLoop) runCount(ctx context.Context, s server, sem rawSemaphore, ac
 	began := time.Now()
 
 	var claimed atomic.Int64
-	err := l.run(ctx, s, sem, func() int {
+	_, err := l.run(ctx, s, sem, began, func() int {
 		earlier := int(claimed.Add(int64(l.depth))) - l.depth
 		left := max(acquires-earlier, 0)
 		return min(l.depth, left)
@@ -54,10 +56,12 @@ func (l closedLoop) runCount(ctx context.Context, s server, sem rawSemaphore, ac
 }
 
 // run returns when all clients have stopped. Each calls nextBatch for the number of acquires to send, and stops at 0.
-func (l closedLoop) run(ctx context.Context, s server, sem rawSemaphore, nextBatch func() int) error {
+// The result is the longest wait for a grant that came after from.
+func (l closedLoop) run(ctx context.Context, s server, sem rawSemaphore, from time.Time, nextBatch func() int) (time.Duration, error) {
 	clients, ctx := errgroup.WithContext(ctx)
 	var lastHolder atomic.Int64
-	for range l.clients {
+	longestWaits := make([]time.Duration, l.clients)
+	for i := range l.clients {
 		clients.Go(func() error {
 			conn, err := dialRaw(s.address())
 			if err != nil {
@@ -65,7 +69,7 @@ func (l closedLoop) run(ctx context.Context, s server, sem rawSemaphore, nextBat
 			}
 			context.AfterFunc(ctx, conn.Abort) // Wait ends ctx too
 
-			c := loopClient{closedLoop: l, sem: sem, conn: conn}
+			c := loopClient{closedLoop: l, sem: sem, conn: conn, from: from}
 			for size := nextBatch(); size > 0; size = nextBatch() {
 				c.holders = c.holders[:0]
 				for range size {
@@ -75,10 +79,12 @@ func (l closedLoop) run(ctx context.Context, s server, sem rawSemaphore, nextBat
 					return err
 				}
 			}
+			longestWaits[i] = c.longestWait
 			return nil
 		})
 	}
-	return clients.Wait()
+	err := clients.Wait()
+	return slices.Max(longestWaits), err
 }
 
 // holderPrefix makes the holder IDs about as long as those of the libraries.
@@ -90,11 +96,15 @@ type loopClient struct {
 	sem  rawSemaphore
 	conn *resp.Conn
 
+	from        time.Time     // the end of the lead-in
+	longestWait time.Duration // for a grant that came after from
+
 	holders []string // of the current batch
 	buf     []byte
 }
 
 func (c *loopClient) runBatch() error {
+	asked := time.Now()
 	if err := c.sendForEach(c.sem.acquire); err != nil {
 		return fmt.Errorf("acquire: %w", err)
 	}
@@ -102,6 +112,10 @@ func (c *loopClient) runBatch() error {
 		if err := c.sendForEach(c.sem.confirm); err != nil {
 			return fmt.Errorf("confirm a grant: %w", err)
 		}
+	}
+	granted := time.Now()
+	if granted.After(c.from) {
+		c.longestWait = max(c.longestWait, granted.Sub(asked))
 	}
 	if c.keep {
 		return nil

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// disk measures how long it takes to append 4 KiB to a file and flush it. Every durable system waits for that.
+// disk measures how long it takes to append 4 KiB to a file and fsync it. Every durable system waits for that.
 func disk(_ context.Context, b *bench) error {
-	const flushes = 200
+	const fsyncs = 200
 
 	file, err := os.Create(filepath.Join(b.t.TempDir(), "log"))
 	if err != nil {
@@ -20,7 +20,7 @@ func disk(_ context.Context, b *bench) error {
 	block := make([]byte, 4096)
 	for range b.rounds {
 		var times []time.Duration
-		for range flushes {
+		for range fsyncs {
 			began := time.Now()
 			if _, err := file.Write(block); err != nil {
 				return err
@@ -30,13 +30,13 @@ func disk(_ context.Context, b *bench) error {
 			}
 			times = append(times, time.Since(began))
 		}
-		b.record("append and flush", "disk", unitMedian, percentile(times, 50))
+		b.record("append and fsync", "disk", unitMedian, percentile(times, 50))
 	}
 
 	// Many systems keep their temporary directory in memory.
 	const fastestDiskMillis = 0.01
 	if b.figure("disk").Median() < fastestDiskMillis {
-		b.progress("a flush takes no time, so the data directory is not on a disk and the results mean little; use -dir")
+		b.progress("an fsync takes no time, so the data directory is not on a disk and the results mean little; use -dir")
 	}
 	return nil
 }

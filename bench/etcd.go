@@ -44,7 +44,7 @@ type rivalCluster struct {
 	pids  []int
 }
 
-// startEtcd starts a cluster with default settings, which flush every write. It requires buildEtcd.
+// startEtcd starts a cluster with default settings, which fsync every write. It requires buildEtcd.
 func (b *bench) startEtcd(size int) rivalCluster {
 	var c rivalCluster
 	var peers, members []string

@@ -100,7 +100,7 @@ func (j *jvm) run(addr string, load threadLoad, leadIn, duration time.Duration) 
 	return rate, longestWait, nil
 }
 
-// startZooKeeper starts an ensemble with the settings of ZooKeeper's sample file, which flush every write. It requires
+// startZooKeeper starts an ensemble with the settings of ZooKeeper's sample file, which fsync every write. It requires
 // buildJava.
 func (b *bench) startZooKeeper(ctx context.Context, size int) rivalCluster {
 	settings := "tickTime=2000\ninitLimit=10\nsyncLimit=5\nadmin.enableServer=false\nclientPortAddress=127.0.0.1\n"
@@ -139,7 +139,7 @@ func (b *bench) startZooKeeper(ctx context.Context, size int) rivalCluster {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	for i, node := range nodes {
-		for !zooKeeperServes(c.addrs[i]) {
+		for !strings.Contains(zooKeeperStatus(c.addrs[i]), "Mode: ") {
 			if !node.Running() || sleep(ctx, 100*time.Millisecond) != nil {
 				b.t.Fatalf("ZooKeeper did not start:\n%s", node.Log())
 			}
@@ -148,20 +148,30 @@ func (b *bench) startZooKeeper(ctx context.Context, size int) rivalCluster {
 	return c
 }
 
-// zooKeeperServes reports whether a node is ready for clients.
-func zooKeeperServes(addr string) bool {
+// zooKeeperLeader returns the address of the leader, or of the only node.
+func zooKeeperLeader(c rivalCluster) string {
+	for _, addr := range c.addrs {
+		if strings.Contains(zooKeeperStatus(addr), "Mode: leader") {
+			return addr
+		}
+	}
+	return c.addrs[0]
+}
+
+// zooKeeperStatus returns a node's answer to "srvr", if any. It names the node's mode once that is ready for clients.
+func zooKeeperStatus(addr string) string {
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
-		return false
+		return ""
 	}
 	defer conn.Close()
 
 	conn.SetDeadline(time.Now().Add(time.Second))
 	if _, err := io.WriteString(conn, "srvr"); err != nil {
-		return false
+		return ""
 	}
 	status, _ := io.ReadAll(conn) // the node may reset the connection after its answer
-	return strings.Contains(string(status), "Mode: ")
+	return string(status)
 }
 
 func port(addr string) string { return addr[strings.LastIndex(addr, ":")+1:] }

@@ -37,30 +37,36 @@ func libraries(ctx context.Context, b *bench) error {
 		return err
 	}
 	redisson := b.startJVM(ctx, "redisson")
-	if err := b.withOwnServers(func() error { return b.warmUp(redisson, b.start(redissonNoFlush).address()) }); err != nil {
+	if err := b.withOwnServers(func() error { return b.warmUp(redisson, b.start(redissonInMemory).address()) }); err != nil {
 		return err
 	}
 	curator := b.startJVM(ctx, "curator")
-	zooKeeper := b.startZooKeeper(ctx, 1).addrs[0]
-	if err := b.warmUp(curator, zooKeeper); err != nil {
-		return err
+	zooKeepers := map[string]string{
+		zooKeeperOneNode:    zooKeeperLeader(b.startZooKeeper(ctx, 1)),
+		zooKeeperThreeNodes: zooKeeperLeader(b.startZooKeeper(ctx, 3)),
+	}
+	for _, addr := range zooKeepers {
+		if err := b.warmUp(curator, addr); err != nil {
+			return err
+		}
 	}
 
 	systems := []string{
-		oneNode, redissonFlush, redisModeFlush, recipeFlush, zooKeeperOneNode, etcdOneNode,
-		threeNodes, redissonNoFlush, redisModeNoFlush, recipeNoFlush,
+		oneNode, redissonFsync, redisModeFsync, recipeFsync, zooKeeperOneNode,
+		threeNodes, zooKeeperThreeNodes, etcdThreeNodes,
+		redissonInMemory, redisModeInMemory, recipeInMemory,
 	}
 	err := b.inTurns(ctx, systems, func(system string) error {
 		switch system {
-		case redissonFlush, redissonNoFlush:
+		case redissonFsync, redissonInMemory:
 			return b.javaTurn(system, redisson, b.start(system).address())
-		case zooKeeperOneNode:
-			return b.javaTurn(system, curator, zooKeeper)
-		case recipeFlush, recipeNoFlush:
+		case zooKeeperOneNode, zooKeeperThreeNodes:
+			return b.javaTurn(system, curator, zooKeepers[system])
+		case recipeFsync, recipeInMemory:
 			return b.recipeTurn(ctx, system)
-		case etcdOneNode:
+		case etcdThreeNodes:
 			// A lock has one holder, so each thread gets its own, and there is no contended load.
-			rate, err := b.etcdLoad(ctx, b.startEtcd(1), uncontended.threads, 1)
+			rate, err := b.etcdLoad(ctx, b.startEtcd(3), uncontended.threads, 1)
 			b.record(uncontended.name, system, unitGrants, rate)
 			return err
 		default:
@@ -71,8 +77,8 @@ func libraries(ctx context.Context, b *bench) error {
 		return err
 	}
 
-	b.expectRatio(b.figure(uncontended.name, oneNode), b.figure(uncontended.name, redissonFlush), atLeast(1.2))
-	b.expectRatio(b.figure(contended.name, unitGrants, oneNode), b.figure(contended.name, unitGrants, redissonFlush), atLeast(1.1))
+	b.expectRatio(b.figure(uncontended.name, oneNode), b.figure(uncontended.name, redissonFsync), atLeast(1.2))
+	b.expectRatio(b.figure(contended.name, unitGrants, oneNode), b.figure(contended.name, unitGrants, redissonFsync), atLeast(1.1))
 	return nil
 }
 
@@ -118,11 +124,15 @@ func (b *bench) recipeTurn(ctx context.Context, system string) error {
 			sem = waitingRecipe(sem)
 		}
 
-		rate, err := closedLoop{clients: load.threads, depth: 1, hold: load.hold}.runFor(ctx, s, sem, b.leadIn(), b.duration)
+		loop := closedLoop{clients: load.threads, depth: 1, hold: load.hold}
+		rate, longestWait, err := loop.runFor(ctx, s, sem, b.leadIn(), b.duration)
 		if err != nil {
 			return err
 		}
 		b.record(load.name, system, unitGrants, rate)
+		if load == contended {
+			b.record(load.name, system, unitLongestWait, milliseconds(longestWait))
+		}
 	}
 	return nil
 }

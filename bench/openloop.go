@@ -32,7 +32,7 @@ var offeredRates = []int{1000, typicalRate, 10_000, 20_000, 40_000}
 
 // latencyCurve measures the latency of independent requests against the rate at which they arrive.
 func latencyCurve(ctx context.Context, b *bench) error {
-	systems := []string{oneNode, threeNodes, recipeFlush, recipeNoFlush, redisModeNoFlush}
+	systems := []string{oneNode, threeNodes, recipeFsync, recipeInMemory, redisModeInMemory}
 	all := map[string]map[int]timings{} // by system and rate
 	for _, system := range systems {
 		all[system] = map[int]timings{}
@@ -66,7 +66,7 @@ func latencyCurve(ctx context.Context, b *bench) error {
 		}
 	}
 	typical := func(system string) report.Figure { return b.figure(loadOpen, system, unitMedian, typicalRate) }
-	b.expectRatio(typical(oneNode), typical(recipeFlush), atMost(1.7))
+	b.expectRatio(typical(oneNode), typical(recipeFsync), atMost(1.7))
 	return nil
 }
 

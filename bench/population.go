@@ -11,7 +11,7 @@ import (
 )
 
 // populationConns is the number of connections among which the members of a population are divided. With several
-// pipelines at once, the server has work to do while it flushes.
+// pipelines at once, the server has work to do while it fsyncs.
 const populationConns = 4
 
 // hourMillis is a lease or a wait, in milliseconds, that outlasts any measurement.

@@ -38,7 +38,7 @@ type jobStarter func() (release func() error, err error)
 
 // redisTime measures what a job costs Redis if each customer has a semaphore, so that no two requests share a call.
 func redisTime(ctx context.Context, b *bench) error {
-	err := b.inTurns(ctx, []string{recipeNoFlush, redisModeNoFlush}, func(system string) error {
+	err := b.inTurns(ctx, []string{recipeInMemory, redisModeInMemory}, func(system string) error {
 		redis, starters, err := b.startCustomers(ctx, system)
 		if err != nil {
 			return err
@@ -56,8 +56,8 @@ func redisTime(ctx context.Context, b *bench) error {
 	}
 
 	for _, load := range []string{loadOneCustomer, loadCustomers} {
-		ours := b.figure(load, unitScriptTime, redisModeNoFlush)
-		recipe := b.figure(load, unitScriptTime, recipeNoFlush)
+		ours := b.figure(load, unitScriptTime, redisModeInMemory)
+		recipe := b.figure(load, unitScriptTime, recipeInMemory)
 		b.expectRatio(ours, recipe, atMost(7))
 	}
 	return nil
@@ -66,7 +66,7 @@ func redisTime(ctx context.Context, b *bench) error {
 // startCustomers starts a system, and returns its Redis and a jobStarter for each customer.
 func (b *bench) startCustomers(ctx context.Context, system string) (*redisd.Server, []jobStarter, error) {
 	starters := make([]jobStarter, customers)
-	if system == recipeNoFlush {
+	if system == recipeInMemory {
 		redis := b.startRedis()
 		for i := range starters {
 			starter, err := b.recipeStarter(redis, customerName(i))

@@ -17,15 +17,14 @@ const (
 	oneNode             = "semserver, one node"
 	threeNodes          = "semserver, three nodes"
 	viaFollower         = "semserver, three nodes, via a follower"
-	redisModeFlush      = "semserver, Redis mode, flush"
-	redisModeNoFlush    = "semserver, Redis mode, no flush"
-	recipeFlush         = "Redis recipe, flush"
-	recipeNoFlush       = "Redis recipe, no flush"
-	redissonFlush       = "Redisson, flush"
-	redissonNoFlush     = "Redisson, no flush"
+	redisModeFsync      = "semserver, Redis mode, fsync"
+	redisModeInMemory   = "semserver, Redis mode, in memory"
+	recipeFsync         = "Redis recipe, fsync"
+	recipeInMemory      = "Redis recipe, in memory"
+	redissonFsync       = "Redisson, fsync"
+	redissonInMemory    = "Redisson, in memory"
 	zooKeeperOneNode    = "ZooKeeper and Curator, one node"
-	zooKeeperThreeNodes = "ZooKeeper, three nodes"
-	etcdOneNode         = "etcd lock, one node"
+	zooKeeperThreeNodes = "ZooKeeper and Curator, three nodes"
 	etcdThreeNodes      = "etcd lock, three nodes"
 	otherOneNode        = "other binary, one node"
 	otherThreeNodes     = "other binary, three nodes"
@@ -50,13 +49,13 @@ func (b *bench) start(system string, flags ...string) server {
 		return endpoint{b.startCluster(3, flags...).Leader()}
 	case viaFollower:
 		return endpoint{b.startCluster(3, flags...).Followers()[0]}
-	case redisModeFlush:
+	case redisModeFsync:
 		return b.startRedisMode(redisd.Durable()...)
-	case redisModeNoFlush:
+	case redisModeInMemory:
 		return b.startRedisMode()
-	case recipeFlush, redissonFlush:
+	case recipeFsync, redissonFsync:
 		return b.startRedis(redisd.Durable()...)
-	case recipeNoFlush, redissonNoFlush:
+	case recipeInMemory, redissonInMemory:
 		return b.startRedis()
 	case otherOneNode:
 		return endpoint{testserver.Config{Binary: b.against, Flags: flags}.Start(b.t)}

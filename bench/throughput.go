@@ -36,7 +36,7 @@ func throughput(ctx context.Context, b *bench) error {
 	if err := b.buildEtcd(ctx); err != nil {
 		return err
 	}
-	systems := []string{oneNode, recipeFlush, redisModeFlush, recipeNoFlush, redisModeNoFlush, threeNodes, viaFollower, etcdThreeNodes}
+	systems := []string{oneNode, recipeFsync, redisModeFsync, recipeInMemory, redisModeInMemory, threeNodes, viaFollower, etcdThreeNodes}
 	err := b.inTurns(ctx, systems, func(system string) error {
 		if system == etcdThreeNodes {
 			rate, err := b.etcdLoad(ctx, b.startEtcd(3), connections, connections)
@@ -59,14 +59,14 @@ func throughput(ctx context.Context, b *bench) error {
 	expect := func(load, unit, ours, baseline string, t target) {
 		b.expectRatio(b.figure(load, unit, ours), b.figure(load, unit, baseline), t)
 	}
-	expect(loadAcquires, unitGrants, oneNode, recipeFlush, atLeast(1.3))
-	expect(loadPipelined, unitGrants, oneNode, recipeNoFlush, atLeast(3))
+	expect(loadAcquires, unitGrants, oneNode, recipeFsync, atLeast(1.3))
+	expect(loadPipelined, unitGrants, oneNode, recipeInMemory, atLeast(3))
 	expect(loadPairs, unitGrants, threeNodes, etcdThreeNodes, atLeast(8))
-	expect(loadPipelined, unitGrants, threeNodes, recipeNoFlush, atLeast(1.5))
-	expect(loadOneClient, unitGrants, redisModeNoFlush, recipeNoFlush, atLeast(0.35))
-	expect(loadAcquires, unitGrants, redisModeNoFlush, recipeNoFlush, atLeast(1))
-	expect(loadAcquires, unitCPU, redisModeNoFlush, recipeNoFlush, atMost(0.5))
-	expect(loadPipelined, unitGrants, redisModeNoFlush, recipeNoFlush, atLeast(1.5))
+	expect(loadPipelined, unitGrants, threeNodes, recipeInMemory, atLeast(1.5))
+	expect(loadOneClient, unitGrants, redisModeInMemory, recipeInMemory, atLeast(0.35))
+	expect(loadAcquires, unitGrants, redisModeInMemory, recipeInMemory, atLeast(1))
+	expect(loadAcquires, unitCPU, redisModeInMemory, recipeInMemory, atMost(0.5))
+	expect(loadPipelined, unitGrants, redisModeInMemory, recipeInMemory, atLeast(1.5))
 	return nil
 }
 
@@ -90,7 +90,8 @@ func (b *bench) pairs(ctx context.Context, s server, clients int, duration time.
 	if err != nil {
 		return 0, err
 	}
-	return closedLoop{clients: clients, depth: 1}.runFor(ctx, s, sem, b.leadIn(), duration)
+	rate, _, err := closedLoop{clients: clients, depth: 1}.runFor(ctx, s, sem, b.leadIn(), duration)
+	return rate, err
 }
 
 // acquires sends acquires with distinct holders. It records the grants per second and the server's CPU time per

@@ -9,7 +9,7 @@
 // their data is the File. A section is left out while the file lacks its measurement:
 //
 //	{{with .Get "growth" -}}
-//	## Does it slow down as it grows?
+//	## Large states
 //
 //	With a million holders, an acquire takes {{.One "acquire" "holders" 1000000}} µs.
 //	That is {{ratio (.One "acquire" "holders" 1000000) (.One "acquire" "holders" 1000)}} times as long as with 1,000.
@@ -22,10 +22,11 @@
 //
 // The methods of Figures select and tabulate. The functions are:
 //
-//	number N                          N with three significant digits, such as 12,300
+//	number N                          N with two significant digits, such as 12,000
 //	ratio A B                         the median of the round-by-round ratios of two figures, formatted
 //	less A B                          whether that ratio is below 1, for a sentence that depends on the result
 //	mul A B, div A B, sub A B         arithmetic on numbers, or on the medians of figures
+//	join LIST SEPARATOR               strings.Join
 //	bars NAME TITLE FIGURES           a chart with one bar per system
 //	lines NAME TITLE X Y FIGURES      a chart with one line per system, on logarithmic axes with these labels
 //

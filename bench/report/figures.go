@@ -49,8 +49,9 @@ func Ratio(a, b Figure) float64 {
 	return Median(ratios)
 }
 
-// Number formats a value with three significant digits and thousands separators.
-func Number(value float64) string { return humanize.Commaf(round(value, 3)) }
+// Number formats a value with thousands separators. It keeps two significant digits, because the rounds differ by more
+// than the third.
+func Number(value float64) string { return humanize.Commaf(round(value, 2)) }
 
 // round rounds to a number of significant digits.
 func round(value float64, digits int) float64 {

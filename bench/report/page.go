@@ -103,6 +103,7 @@ func (r *renderer) functions() template.FuncMap {
 		"mul":    func(a, b any) float64 { return value(a) * value(b) },
 		"div":    func(a, b any) float64 { return value(a) / value(b) },
 		"sub":    func(a, b any) float64 { return value(a) - value(b) },
+		"join":   strings.Join,
 		"bars": func(name, title string, figures Figures) (string, error) {
 			return r.chart(name, Chart{Kind: "bars", Title: title}, figures)
 		},
@@ -126,7 +127,7 @@ func value(n any) float64 {
 	}
 }
 
-// formatRatio keeps two significant digits, because the rounds differ by more than the third.
+// formatRatio is like Number, but keeps a trailing zero, as in 1.0.
 func formatRatio(ratio float64) string {
 	rounded := round(ratio, 2)
 	switch {

@@ -19,7 +19,7 @@ func TestRatioComparesRoundByRound(t *testing.T) {
 }
 
 func TestNumbersKeepTheirSignificantDigits(t *testing.T) {
-	for value, want := range map[float64]string{12345: "12,300", 0.012345: "0.0123", 999.9: "1,000", 0: "0"} {
+	for value, want := range map[float64]string{12345: "12,000", 0.012345: "0.012", 999.9: "1,000", 0: "0"} {
 		if got := Number(value); got != want {
 			t.Errorf("number %v: got %s, want %s", value, got, want)
 		}
@@ -84,11 +84,11 @@ func TestEveryMeasurementYieldsAPageByItself(t *testing.T) {
 }
 
 func TestThePageListsALossOnlyIfThereIsOne(t *testing.T) {
-	const row = "| 16 threads | etcd lock, one node |"
+	const row = "| 16 threads | etcd lock, three nodes |"
 	for rate, want := range map[float64]bool{1: false, 1e9: true} {
 		f := published(t)
 		for i, old := range f.Get("libraries").Figures {
-			if old.System == "etcd lock, one node" {
+			if old.System == "etcd lock, three nodes" {
 				f.Get("libraries").Figures[i].Rounds = []float64{rate}
 			}
 		}

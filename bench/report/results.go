@@ -28,15 +28,6 @@ type Measurement struct {
 	Figures  `json:"figures"`
 }
 
-// Rounds returns the highest number of rounds of any figure.
-func (m *Measurement) Rounds() int {
-	most := 0
-	for _, f := range m.Figures {
-		most = max(most, len(f.Rounds))
-	}
-	return most
-}
-
 // Load reads a results file. A missing file is an empty one.
 func Load(path string) (*File, error) {
 	text, err := os.ReadFile(path)
