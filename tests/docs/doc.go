@@ -65,6 +65,8 @@
 //	covered TEST        The Go test with this name runs the block. It can get it from docpage.CoveredBlocks.
 //	skip REASON         Nothing runs the block.
 //
+// The directives of the top README are in readme_test.go.
+//
 // `go test ./tests/docs` checks the directives in a second, without running a page. It is part of `make test`.
 //
 // # When a page fails

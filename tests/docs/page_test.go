@@ -53,6 +53,9 @@ func readPages(t *testing.T) []page {
 			continue
 		}
 		blocks := docpage.Read(t, root+path)
+		if path == readme {
+			blocks = withReadmeDirectives(t, blocks)
+		}
 		if len(blocks) > 0 {
 			pages = append(pages, page{path: path, blocks: blocks})
 		}

@@ -14,7 +14,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semserver/semserver/internal/testing/docpage"
 	"github.com/semserver/semserver/internal/testing/terminal"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -23,8 +22,7 @@ import (
 // TestDemo tests examples/pods. Its subtests are not parallel, because each starts hundreds of processes.
 func TestDemo(t *testing.T) {
 	t.Parallel()
-	shown := docpage.CoveredBlocks(t, "../../README.md", 1)[0]
-	t.Run("OutputInAPipe", func(t *testing.T) { demoOutputInAPipe(t, shown) })
+	t.Run("OutputInAPipe", demoOutputInAPipe)
 	t.Run("CtrlCInATerminal", demoCtrlCInATerminal)
 	t.Run("ServesTheConsoleUntilSIGTERM", demoServesTheConsoleUntilSIGTERM)
 	t.Run("EndsWhenItsPipeIsClosed", demoEndsWhenItsPipeIsClosed)
@@ -82,8 +80,7 @@ func startUntil(t *testing.T, cmd *exec.Cmd, text string) (line string, rest io.
 	return "", nil
 }
 
-// demoOutputInAPipe also checks that the output has the lines that the README shows, except for their numbers.
-func demoOutputInAPipe(t *testing.T, shown string) {
+func demoOutputInAPipe(t *testing.T) {
 	// The demo must work although the default port is taken, and the environment names another server.
 	if listener, err := net.Listen("tcp", "127.0.0.1:7360"); err == nil {
 		defer listener.Close()
@@ -106,13 +103,6 @@ func demoOutputInAPipe(t *testing.T, shown string) {
 		`make run`)
 	if !want.Match(output) {
 		t.Errorf("the output does not match %s:\n%s", want, output)
-	}
-	number := regexp.MustCompile(`\d+`)
-	for line := range strings.Lines(shown) {
-		pattern := number.ReplaceAllLiteralString(regexp.QuoteMeta(strings.TrimRight(line, ".\n")), `\d+`)
-		if !regexp.MustCompile(pattern).Match(output) {
-			t.Errorf("the README shows %q, which is not in the output:\n%s", line, output)
-		}
 	}
 	if odd := regexp.MustCompile(`.{81}|[^ -~\n]`).Find(output); odd != nil {
 		t.Errorf("got %q, want only plain ASCII within 80 columns", odd)
