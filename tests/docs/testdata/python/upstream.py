@@ -2,7 +2,6 @@
 
 import os
 import ssl
-import subprocess
 import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
@@ -12,15 +11,6 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response(200 if "Sem-Token" in self.headers else 400)
         self.send_header("Content-Length", "0")
         self.end_headers()
-
-    def do_POST(self):
-        self.rfile.read(int(self.headers["Content-Length"]))
-
-        held = subprocess.check_output("work")
-        self.send_response(200)
-        self.send_header("Content-Length", str(len(held)))
-        self.end_headers()
-        self.wfile.write(held)
 
 
 port = int(sys.argv[1])
