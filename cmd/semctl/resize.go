@@ -147,9 +147,6 @@ func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server,
 		return explainPartial(out, err, report.updated, unknown, "run the command again")
 	}
 	report.logSummary(plan, opts)
-	if plan.OverrulesClients() {
-		logOverruled(out, "NAME")
-	}
 	return nil
 }
 
@@ -183,4 +180,8 @@ func (r *resizeReport) logSummary(plan *settings.ResizePlan, opts *resizeOptions
 	r.out.log(object{
 		{"event", "summary"}, {"dry_run", opts.dryRun}, {"updated", r.updated}, {"unchanged", plan.Unchanged}, {"spared", plan.Spared},
 	}, text)
+
+	if plan.OverrulesClients() {
+		logOverruled(r.out, "NAME")
+	}
 }
