@@ -65,7 +65,7 @@ test("a lease is renewed while the application fakes the timers", () => {
     Object.assign(require("node:timers"), fakes);
 
     const client = new Client();
-    client.withPermit("faked", { capacity: 1, leaseMs: 3000 }, () => sleep(3500))
+    client.withPermit("faked", { capacity: 1, leaseMs: 6000 }, () => sleep(6500))
       .then(() => client.close())
       .then(() => console.log("released"));`;
   assert.equal(runFile("faked.cjs", code), "released");
