@@ -48,7 +48,7 @@ func checkSettings(s semaphore.Settings) error {
 }
 
 func errNeedsClusterMode(feature string) error {
-	return semaphore.Errorf(semaphore.CodeInvalid, "%s is only available in cluster mode; this server runs with --redis", feature)
+	return semaphore.Errorf(semaphore.CodeInvalid, "%s is only available in cluster mode; use a server without --redis, for which one node is enough", feature)
 }
 
 // CheckRequest returns an error for a request that Redis mode rejects whatever the state of its semaphore.
@@ -69,7 +69,7 @@ func CheckRequest(request semaphore.Request) error {
 // CheckTemplate returns an error if Redis mode cannot create semaphores from a template.
 func CheckTemplate(t *semaphore.Template) error {
 	if checkSettings(t.Settings) != nil {
-		return errors.New("group-limit, group-rate and group-budget are only available in cluster mode; this server runs with --redis")
+		return errors.New("group-limit, group-rate and group-budget are only available in cluster mode; use a server without --redis, for which one node is enough")
 	}
 	if t.Capacity.Value > script.MaxCapacity {
 		return fmt.Errorf("the capacity can be at most %d in Redis mode, not %d", script.MaxCapacity, t.Capacity.Value)
