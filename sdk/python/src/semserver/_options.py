@@ -26,7 +26,7 @@ class AcquireOptions(TypedDict, total=False):
     inside: Permit | None  # the permit of an enclosing block, whose loss ends the wait; a refusal refunds its cost
     fail_open: bool | None  # runs without a permit instead of raising UnavailableError
     fail_open_limit: int | None  # how many may run without a permit at once, per client and semaphore
-    fail_open_delay: float | None  # a start without a permit first sleeps for a random time up to this
+    fail_open_delay: float | None  # postpones a start without a permit by a random time up to this
 
 
 # The options that go to the server: their keywords, and the functions that check and convert them.
