@@ -226,7 +226,8 @@ func TestProxySIGTERMLetsAStreamFinish(t *testing.T) {
 	}))
 	t.Cleanup(upstream.Close)
 	node := testserver.Start(t)
-	proxy := startReplica(t, node.Addr, upstream.URL, "--sem", "llm", "--capacity", "1", "--lease", "10m", "--drain-timeout", "10m")
+	node.Dial().Want("OK", "SEM.CREATE", "llm", 1)
+	proxy := startReplica(t, node.Addr, upstream.URL, "--sem", "llm", "--lease", "10m", "--drain-timeout", "10m")
 	resp, err := http.Get(proxy.url())
 	noError(t, err)
 	defer resp.Body.Close()
@@ -247,8 +248,9 @@ func TestProxyBlockedLogKeepsNoPermit(t *testing.T) {
 	t.Parallel()
 	addr := testserver.FreeAddr(t) // the log cannot tell the port
 	node := testserver.Start(t)
+	node.Dial().Want("OK", "SEM.CREATE", "llm", 1)
 	cmd := exec.CommandContext(t.Context(), testserver.Build(t, "cmd/semctl"), "proxy", "--addr", node.Addr,
-		"--listen", addr, "--upstream", "http://127.0.0.1:1", "--sem", "llm", "--capacity", "1")
+		"--listen", addr, "--upstream", "http://127.0.0.1:1", "--sem", "llm")
 	cmd.Stderr = fullPipe(t)
 	noError(t, cmd.Start())
 	t.Cleanup(func() { cmd.Wait() })

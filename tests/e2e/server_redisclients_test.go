@@ -79,7 +79,7 @@ func TestServerGivesRedisCLICompletionsAndHints(t *testing.T) {
 		cli.Press("C-u")
 		cli.awaitPrompt()
 		cli.Enter("help sem.check")
-		cli.Await("SEM.CHECK key holder token", "summary: Checks whether the grant with this token is still held.", "group: semaphore")
+		cli.Await("SEM.CHECK key holder token", "summary: Checks whether the grant with this fencing token is still held.", "group: semaphore")
 		cli.awaitPrompt()
 		cli.Enter("help sem.scan")
 		cli.Await("SEM.SCAN cursor [MATCH pattern] [COUNT n]")
