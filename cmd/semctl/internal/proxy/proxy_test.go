@@ -684,7 +684,8 @@ func TestCallerThatStallsLosesItsPermit(t *testing.T) {
 func TestCallerCannotForgeOrRemoveTheToken(t *testing.T) {
 	f := start(t, describe, func(c *Config) {
 		c.Exempt = []string{"/health"}
-		c.Limits = append(c.Limits, semhttp.Limit{Name: "second", Options: []client.Option{client.Capacity(3), client.Permits(2)}})
+		check(t, c.Client.Create(t.Context(), "second", 3, client.CreateOptions{}))
+		c.Limits = append(c.Limits, semhttp.Limit{Name: "second", Options: []client.Option{client.Permits(2)}})
 	})
 	send := func() string {
 		c := f.send("POST /", "Sem-Token: forged", "sem_token: forged", "SEM-SLOT-3: forged", "Connection: Sem-Token, Sem-Slot",
