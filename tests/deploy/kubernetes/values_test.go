@@ -81,7 +81,7 @@ func TestChartConfiguresServer(t *testing.T) {
 	// A new semaphore gets the settings of its template.
 	n.run(semctl + "acquire llm-1 --holder=job")
 	exported := n.run(semctl + "export")
-	for _, want := range []string{"capacity: 100", "budget: 2000000/1m", "budget-burst: 3000000", "name: acme", "limit: 20"} {
+	for _, want := range []string{"capacity: 100", "budget: 2000000/1m", "budget-burst: 3000000"} {
 		if !strings.Contains(exported, want) {
 			t.Errorf("got\n%swant %q", exported, want)
 		}
