@@ -11,6 +11,7 @@ func capacityCases() []testCase {
 	return []testCase{
 		{"NeverMoreThanCapacity", neverMoreThanCapacity},
 		{"MoreThanCapacityIsRejectedAtOnce", moreThanCapacityIsRejectedAtOnce},
+		{"SizeIsCheckedLast", sizeIsCheckedLast},
 		{"LargestCapacityWorks", largestCapacityWorks},
 		{"ReleaseTwiceFreesOnce", releaseTwiceFreesOnce},
 		{"ReleaseChecksTheToken", releaseChecksTheToken},
@@ -37,6 +38,21 @@ func moreThanCapacityIsRejectedAtOnce(s *sem) {
 	s.wantRejected(semaphore.CodeTooMany, s.request(semaphore.Acquire{Holder: "a", Permits: 3, Wait: long}))
 	s.wantRejected(semaphore.CodeTooMany, s.request(semaphore.Acquire{Holder: "a", Permits: semaphore.MaxCapacity}))
 	s.wantUsage(0, 2, 0)
+}
+
+// The proxy tests its options with the largest request, which must show their mistakes and no others.
+func sizeIsCheckedLast(s *sem) {
+	s.create(0, semaphore.Settings{MaxLease: semaphore.Some(long)})
+	largest := semaphore.Acquire{Holder: "a", Permits: semaphore.MaxCapacity}
+	if largest.Permits > s.bounds.Permits {
+		s.wantRejected(semaphore.CodeTooMany, s.request(largest))
+	} else {
+		s.wantNoPermit(largest)
+	}
+
+	s.resize(2)
+	largest.Lease = 2 * long
+	s.wantRejected(semaphore.CodeInvalid, s.request(largest))
 }
 
 func largestCapacityWorks(s *sem) {

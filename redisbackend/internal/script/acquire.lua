@@ -35,21 +35,11 @@ local function max_permits(number)
   return number > 0 and number or Sem.capacity
 end
 
--- permits_limit_error rejects a request for more permits than one grant can have.
-local function permits_limit_error(permits, capacity)
-  if permits <= Limits.MAX_PERMITS then
-    return nil
-  end
-  -- Prefer the error that cluster mode would give.
-  return Permits.size_error(permits, capacity) or string.format(Errors.PERMITS_LIMIT, Limits.MAX_PERMITS, permits)
-end
-
 -- create_semaphore creates the semaphore for a request, or returns an error message. It checks the request against the
 -- new settings first, so that a request that can never be granted creates nothing.
 local function create_semaphore(request, config)
   local settings = config.settings
-  return permits_limit_error(request.permits, config.capacity)
-    or Permits.size_error(request.permits, config.capacity)
+  return Permits.size_error(request.permits, config.capacity)
     or Leases.limit_error(request.lease_ms, settings.max_lease_ms or 0, settings.max_hold_ms or 0)
     or Throttle.cost_error(request.cost or 1, settings.budget or 0)
     or Lifecycle.create(config)
@@ -329,14 +319,11 @@ function Acquire.acquire(request)
       return 'deferred'
     end
     message = create_semaphore(request, config)
-  elseif request.permits > 1 then
-    if not Work.allows(work(request)) then
-      return 'deferred'
+    if message then
+      return 'error', message
     end
-    message = permits_limit_error(request.permits, max_permits(Capacity.of(request)))
-  end
-  if message then
-    return 'error', message
+  elseif request.permits > 1 and not Work.allows(work(request)) then
+    return 'deferred'
   end
 
   local grant = Grants.find(request.member, 0)

@@ -15,12 +15,12 @@ local Errors = {
 
   -- The others are arguments for string.format.
   CAPACITY_LIMIT = 'ERR the capacity must be 0 to %d in Redis mode, not %d',
-  PERMITS_LIMIT = 'ERR PERMITS must be 1 to %d in Redis mode, not %d',
   SEMAPHORE_LIMIT = 'ERR there are %d semaphores, and --max-semaphores is %d',
   DEFAULT_LEASE_TOO_LONG = 'ERR LEASE %d would exceed MAXLEASE %d',
   LEASE_TOO_LONG = "ERR LEASE %d exceeds this semaphore's MAXLEASE of %d ms",
   PERSIST_FORBIDDEN = 'ERR PERSIST is not allowed on this semaphore: its %s is %d ms',
   TOO_MANY_PERMITS = 'TOOMANY %d permits requested, but the capacity is %d',
+  PERMITS_LIMIT = 'TOOMANY %d permits requested, but the limit in Redis mode is %d',
   COST_TOO_HIGH = 'TOOMANY COST is %d, but the budget is %d',
   HOLDS_OTHER_PERMITS = 'CONFLICT this holder has %d permits under token %d, not %d',
   AWAITS_OTHER_PERMITS = 'CONFLICT this holder is waiting for %d permits, not %d',

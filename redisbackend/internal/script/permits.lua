@@ -85,10 +85,13 @@ function Permits.resize(capacity)
   Permits.free = math.max(0, Permits.unheld() - missing)
 end
 
--- size_error rejects a request that can never fit. A capacity of 0 is a pause, in which any request may wait.
+-- size_error rejects a request that can never fit. A capacity of 0 is a pause, in which requests wait.
 function Permits.size_error(count, capacity)
   if capacity > 0 and count > capacity then
     return string.format(Errors.TOO_MANY_PERMITS, count, capacity)
+  end
+  if count > Limits.MAX_PERMITS then
+    return string.format(Errors.PERMITS_LIMIT, count, Limits.MAX_PERMITS)
   end
   return nil
 end
