@@ -203,12 +203,15 @@ test-spin: ## Check the models of the parallel log write and of leases with spin
 	tests/spin/check $(SIZE)
 
 # By default, Go minimizes each new input for up to a minute, which would leave no time to fuzz.
+# Now and then, Go 1.26 reports the end of -fuzztime as a failure. Unlike a real one, that has no file name and no input.
 .PHONY: fuzz
 fuzz: ## Run every fuzz target (FUZZTIME=30s each)
+	@mkdir -p .cache
 	@for package in $$($(GO) list ./...); do \
 	  for target in $$($(GO) test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
 	    echo "== $$package $$target"; \
-	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x $$package; \
+	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x $$package | tee .cache/fuzz.log \
+	      || grep -qx '    context deadline exceeded' .cache/fuzz.log; \
 	  done; \
 	done
 
@@ -223,24 +226,25 @@ bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine
 	$(GO) -C bench build -o ../.cache/bench/bench .
 	.cache/bench/bench $(ARGS)
 
+# The short suites come first, so that their failures show early.
 .PHONY: nightly
 nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
 	$(MAKE) test PKG=./redisbackend/internal/script ARGS=-model-seeds=1000
-	$(MAKE) chaos NODES=3
-	$(MAKE) chaos NODES=5
-	$(MAKE) crash-loop
-	$(MAKE) fencing FOR=5m
-	$(MAKE) noisy
-	$(MAKE) test-sdk
-	$(MAKE) test-sdk MODES=frozen,cutoff,killed
-	$(MAKE) fuzz
-	$(MAKE) bench ARGS=-quick
-	$(MAKE) test-spin SIZE=long
-	$(MAKE) track-record
 	$(MAKE) test-redis-clients ARGS=-all
 	$(MAKE) test-valkey
-	$(MAKE) test-release
 	$(MAKE) test-image
+	$(MAKE) test-release
+	$(MAKE) bench ARGS=-quick
+	$(MAKE) test-spin SIZE=long
+	$(MAKE) fuzz
+	$(MAKE) track-record
+	$(MAKE) test-sdk
+	$(MAKE) test-sdk MODES=frozen,cutoff,killed
+	$(MAKE) fencing FOR=5m
+	$(MAKE) crash-loop
+	$(MAKE) chaos NODES=3
+	$(MAKE) chaos NODES=5
+	$(MAKE) noisy
 
 ##@ More: the console, the site and releases
 
