@@ -295,8 +295,9 @@ func TestWipedSeedFormsNoSecondCluster(t *testing.T) {
 				s.wipe(seed)
 				time.Sleep(c.down)
 				s.start(seed)
-				s.waitCluster(n...)
+				settle()
 				equal(s, "clusters formed", seed.log.Count("cluster formed"), 1)
+				s.waitCluster(n...)
 			})
 		})
 	}
