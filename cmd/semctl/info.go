@@ -51,7 +51,7 @@ func formatInfo(info client.Info, wide bool) string {
 	rows = appendNonZero(rows, "missing permits", info.Missing)
 	rows = appendNonZero(rows, "surplus permits", info.Surplus)
 	if info.Recovery == client.Forever {
-		rows = append(rows, row{"recovering", "until you delete the semaphore"})
+		rows = append(rows, row{"recovering", "until you stop and release all holders"})
 	} else {
 		rows = appendNonZero(rows, "recovering for", info.Recovery)
 	}
