@@ -162,7 +162,7 @@ type requestFlags struct {
 }
 
 func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
-	define(flags, &r.cost, "cost", "", semfile.ParseAmount, "take an estimated `n` tokens from the budget (default 1)")
+	define(flags, &r.cost, "cost", "", semfile.ParseAmount, "charge an estimated cost of `n` to the budget (default 1)")
 	define(flags, &r.wait, "wait", defaultWait, durationAtLeast(0), "maximum `time` in the queue")
 	define(flags, &r.lease, "lease", "", durationAtLeast(client.MinLease),
 		"`time` until the permit expires unless renewed (default: set by the semaphore or server)")
@@ -170,7 +170,7 @@ func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
 	flags.BoolVar(&r.fresh, "fresh", false, "take over the permit of --holder, with a new fencing token")
 	flags.StringVar(&r.label, "label", "", "`text` to show in lists of holders and waiters")
 	flags.StringVar(&r.group, "group", "", "`name` of the tenant; groups share the permits fairly")
-	define(flags, &r.priority, "priority", "", durationAtLeast(0), "head start in the group's queue, as a `time` of up to 24h")
+	define(flags, &r.priority, "priority", "", durationAtLeast(0), "queue within the group as if it had arrived this much `time` earlier, up to 24h")
 	define(flags, &r.maxWaiters, "max-waiters", "", intAtLeast(1), "do not wait if the group already has `n` waiters")
 }
 

@@ -34,8 +34,9 @@ func newApplyCommand(a *app) *cobra.Command {
 		Long: `Create or change the semaphores that a file lists, and print the changes. The
 file has the form that semctl export writes. Holders keep their permits.
 
-A setting that an entry leaves out is switched off. Semaphores and groups that
-the file does not list stay as they are, and min-token only rises.
+If the file lists a semaphore but omits one of its settings, that setting is
+switched off, except for min-token, which can only rise. Semaphores and groups
+that the file does not list stay unchanged.
 
 The server checks all changes before the first is made.`,
 		Example: `  semctl apply -f semaphores.yaml --dry-run

@@ -46,7 +46,7 @@ func newBackupCommand(a *app) *cobra.Command {
 		Short: "Save all semaphores and their holders",
 		Long: `Save all semaphores and their holders, through any node of a cluster. FILE is
 replaced only when the new backup is complete and verified. If FILE is a
-directory, the backup gets a name with the time in UTC. "-" is standard output.
+directory, the backup is named after the UTC time. "-" is standard output.
 
 semctl restore loads a backup. To save only the settings, use semctl export.`,
 		Example: `  semctl backup semserver.backup

@@ -21,7 +21,7 @@ func newCancelCommand(a *app) *cobra.Command {
 		Use:   "cancel NAME HOLDER",
 		Short: "Remove a waiter from the queue",
 		Long: `Remove a waiter from the queue. Its request ends as if it had timed out.
-Exits with status 1 if the holder is not in the queue.`,
+Exits with status 1 if no waiter has the ID HOLDER.`,
 		Example:           "  semctl cancel backup job-2",
 		ValidArgsFunction: a.complete(semaphoreNames, waiterIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {

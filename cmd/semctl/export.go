@@ -24,13 +24,12 @@ func newExportCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export [PATTERN]",
 		Short: "Write the settings of semaphores as YAML",
-		Long: `Write the capacity, the settings, the group overrides and the min-token of
-all semaphores, or of those whose names match a glob pattern. semctl apply
-reads the result. Holders, waiters and pauses are not exported.
+		Long: `Print the settings of all semaphores, or of those that match a glob pattern, as
+YAML for semctl apply. Holders, waiters and pauses are not exported.
 
-A semaphore whose capacity comes from clients is left out, because applying
-the file would fix that capacity. If it has settings other than an idle time,
-it is written, with a warning.`,
+If clients set a semaphore's capacity when they acquire, applying the file would
+overrule them. So export skips that semaphore, unless it has settings besides
+--idle. In that case, export includes it and prints a warning.`,
 		Example: `  semctl export > semaphores.yaml
   semctl export 'llm-*' --no-min-token`,
 		ValidArgsFunction: a.complete(semaphoreNames),
@@ -42,8 +41,8 @@ it is written, with a warning.`,
 			return a.withSettings(cmd, opts.run)
 		},
 	}
-	cmd.Flags().BoolVar(&opts.noMinToken, "no-min-token", false, "leave out the floors for fencing tokens, which keep changing")
-	cmd.Flags().BoolVar(&opts.drained, "drained", false, "exit with status 75 unless all are paused and have no holders")
+	cmd.Flags().BoolVar(&opts.noMinToken, "no-min-token", false, "omit min-token, the ever-changing lower bound for new fencing tokens")
+	cmd.Flags().BoolVar(&opts.drained, "drained", false, "exit with status 75 unless all semaphores are paused and have no holders")
 	return cmd
 }
 

@@ -27,9 +27,8 @@ func newGroupCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "group NAME GROUP",
 		Short: "Set the limit, weight, rate or budget of a group",
-		Long: `Set the limit, weight, rate or budget of a group. They replace the semaphore's
---group-limit, --group-rate and --group-budget, and a rate or budget of 0
-returns to that default. The semaphore's --rate and --budget apply in addition.
+		Long: `Give one group its own limit, weight, rate or budget, in place of the defaults
+for all groups. The semaphore's overall rate and budget still apply.
 
 GROUP is one name, and not a pattern. To change all groups, use "semctl resize
 NAME" with --group-limit, --group-rate or --group-budget.`,
@@ -51,9 +50,9 @@ NAME" with --group-limit, --group-rate or --group-budget.`,
 	}
 	flags := cmd.Flags()
 	define(flags, &opts.override.Limit, "limit", "", optional(semfile.ParseCount), "at most `n` permits for this group; 0 stops it")
-	define(flags, &opts.override.Weight, "weight", "", optional(semfile.ParseWeight), "give it the share of `n` groups, up to 100")
+	define(flags, &opts.override.Weight, "weight", "", optional(semfile.ParseWeight), "give this group `n` times the normal share, up to 100")
 	opts.buckets.define(flags, bucketWording{zero: "the default", burst: "all"})
-	flags.BoolVar(&opts.override.Reset, "reset", false, "remove the previous override")
+	flags.BoolVar(&opts.override.Reset, "reset", false, "remove the group's own settings")
 	return cmd
 }
 

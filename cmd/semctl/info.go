@@ -26,7 +26,7 @@ func newInfoCommand(a *app) *cobra.Command {
 			return a.withSemaphore(cmd, opts.name, opts.run)
 		},
 	}
-	cmd.Flags().BoolVar(&opts.wide, "wide", false, "also show the last fencing token, the fencing rows and the revision")
+	cmd.Flags().BoolVar(&opts.wide, "wide", false, "also show the last fencing token, the rows that a fencing table needs, and the settings' revision")
 	return cmd
 }
 

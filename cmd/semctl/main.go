@@ -42,9 +42,11 @@ func newRootCommand(a *app) *cobra.Command {
 		Short: "Run jobs under a distributed semaphore, and manage semserver",
 		Long: `Run jobs under a distributed semaphore, and manage semserver.
 
-Connection flags can also be set in the environment: SEMSERVER_ADDR,
-SEMSERVER_USER and SEMSERVER_PASSWORD_FILE as for the libraries, and the others
-like SEMCTL_TLS_CA for --tls-ca. Durations need a unit: 300ms, 5s, 1h30m.`,
+Connection flags can also be set in the environment. Use SEMSERVER_ADDR,
+SEMSERVER_USER and SEMSERVER_PASSWORD_FILE. The other variables start with
+SEMCTL_, such as SEMCTL_TLS_CA for --tls-ca.
+
+Durations need a unit: 300ms, 5s, 1h30m.`,
 		Example: `  semctl run --sem backup --capacity 3 -- ./backup.sh
   semctl holders backup`,
 		Version:       version.Describe(),

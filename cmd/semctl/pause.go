@@ -25,7 +25,7 @@ func newPauseCommand(a *app) *cobra.Command {
 		Use:   "pause NAME TIME",
 		Short: "Stop granting permits for a time",
 		Long: `Stop granting permits for a time. Holders keep their permits, and waiters keep
-their positions. A shorter pause does not end a longer one, but 0 resumes.`,
+their positions. A new pause cannot shorten an earlier one. TIME 0 resumes.`,
 		SuggestFor:        []string{"resume", "unpause"},
 		Example:           "  semctl pause llm 20s\n  semctl pause llm 1m --group acme\n  semctl pause --glob '*' 24h",
 		ValidArgsFunction: a.complete(semaphoreNames),

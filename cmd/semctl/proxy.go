@@ -30,26 +30,26 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
 )
 
-const proxyHelp = `Forward HTTP requests to an upstream, each while it holds a permit. All
-proxies with the same --sem share one limit and one queue.
+const proxyHelp = `Forward HTTP requests to a service, the upstream. Each request needs a permit.
+All proxies with the same --sem share one limit and one queue.
 
 A request holds its permit to the last byte of the response, so streams and
 WebSockets count for as long as they run. The upstream gets the fencing token
-and the slot in the headers Sem-Token and Sem-Slot. gRPC does not pass.
+and the slot in the headers Sem-Token and Sem-Slot. gRPC is not supported.
 
-If the caller hangs up, a waiting request leaves the queue. A forwarded one
-keeps its permit until the response begins, because most servers finish their
-work anyway. Model servers stop it, so give them --on-hangup cancel.
+If a caller disconnects after its request was forwarded, the permit stays held
+until the response begins or --caller-timeout ends, because most upstreams keep
+working. If yours stops working, as LLM servers do, use --on-hangup cancel.
 
 A request that cannot get a permit within --wait is answered with 429 and
-Retry-After. If no server is available, the answer is 503.
+Retry-After. If semserver is unavailable, the answer is 503.
 
-A request takes its cost from the semaphore's budget. It costs nothing if it
-does not reach the upstream, or gets a 4xx from it. With --cost-from-usage,
-a 5xx is free too, and only a POST or a WebSocket can cost anything.
+A request's cost is refunded to the budget if the request does not reach the
+upstream, or gets a 4xx. With --cost-from-usage, it is also refunded after a
+5xx, and for every request that is not a POST or a WebSocket.
 
-The proxy trusts the headers that you name. If callers can set them, they can
-invent groups, and choose their own priority and cost.
+Callers that can set the headers named by --group-header, --priority-header and
+--cost-header can invent groups, and choose their own priority and cost.
 
 At SIGTERM, the proxy accepts no more requests, and lets the others finish.`
 
@@ -123,7 +123,7 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 	define(flags, &opts.listen, "listen", "127.0.0.1:8080", parseListenAddress,
 		"`address` for callers; PORT means loopback, and :PORT all interfaces")
 	define(flags, &opts.metricsListen, "metrics-listen", "", parseListenAddress, "`address` for /livez, /readyz and /metrics (default: none)")
-	flags.StringArrayVar(&config.Exempt, "exempt", nil, "exact `path` that needs no permit without a body, such as /health; can be repeated")
+	flags.StringArrayVar(&config.Exempt, "exempt", nil, "exact `path`, such as /health, where bodyless requests need no permit; can be repeated")
 
 	opts.limitFlags.define(a, cmd)
 	define(flags, &opts.request.wait, "wait", "30s", durationAtLeast(0), "maximum `time` in the queue")
@@ -135,18 +135,18 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 	flags.StringVar(&opts.request.label, "label", "", "`text` to show in lists of holders and waiters (default: method and caller's address)")
 
 	define(flags, &config.Headers.Group, "group-header", "", parseHeaderName, "`header` that names the tenant; groups share the permits fairly")
-	flags.BoolVar(&config.Headers.HashGroup, "group-hash", false, "use the first 16 digits of that header's SHA-256 as the group, for credentials")
+	flags.BoolVar(&config.Headers.HashGroup, "group-hash", false, "hash the value of --group-header; use it for secrets such as API keys")
 	define(flags, &config.Headers.Priority, "priority-header", "", parseHeaderName, "`header` with a head start in the group's queue, such as 30s")
-	define(flags, &config.Headers.Cost, "cost-header", "", parseHeaderName, "`header` with the tokens to take from the budget")
-	flags.StringVar(&opts.request.group, "group", "", "group `name` of requests without that header")
-	define(flags, &opts.request.priority, "priority", "", durationAtLeast(0), "head start of requests without that header, as a `time` of up to 24h")
-	define(flags, &opts.request.cost, "cost", "", semfile.ParseAmount, "`tokens` to take for requests without that header (default 1)")
+	define(flags, &config.Headers.Cost, "cost-header", "", parseHeaderName, "`header` with the request's estimated cost")
+	flags.StringVar(&opts.request.group, "group", "", "group `name` if --group-header is absent")
+	define(flags, &opts.request.priority, "priority", "", durationAtLeast(0), "head start `time` if --priority-header is absent, up to 24h")
+	define(flags, &opts.request.cost, "cost", "", semfile.ParseAmount, "cost in `tokens` if --cost-header is absent (default 1)")
 	flags.BoolVar(&config.CostFromUsage, "cost-from-usage", false,
-		"replace that estimate by the LLM tokens in the response's usage, as OpenAI and Anthropic report it")
+		"replace the estimated cost by the LLM tokens that an OpenAI or Anthropic response reports")
 
 	defineChoice(cmd, &opts.pauseOn429, "pause-on-429",
 		"`scope` to pause if the upstream answers 429, or 403 or 503 with Retry-After: off, semaphore or group", "off", "semaphore", "group")
-	define(flags, &opts.maxPause, "max-pause", "1m", durationAtLeast(time.Millisecond), "maximum `time` of such a pause")
+	define(flags, &opts.maxPause, "max-pause", "1m", durationAtLeast(time.Millisecond), "maximum `time` for --pause-on-429")
 
 	defineChoice(cmd, &opts.onUnavailable, "on-unavailable",
 		"`action` if no server is available: fail with 503, or forward without a permit", "fail", "forward")
@@ -158,7 +158,7 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 	defineChoice(cmd, &opts.onHangUp, "on-hangup",
 		"`action` if the caller of a forwarded request hangs up: keep the permit until the response begins, or cancel", "keep", "cancel")
 	define(flags, &config.CallerTimeout, "caller-timeout", "1m", durationAtLeast(100*time.Millisecond),
-		"`time` after which a caller that stops sending or reading is disconnected, and a request without a caller is canceled")
+		"`time` until the proxy drops a stalled caller, or cancels a request whose caller has hung up")
 	define(flags, &config.DrainTimeout, "drain-timeout", "25s", durationAtLeast(0),
 		"`time` for requests to finish after SIGTERM; waiting ones get half of it")
 }

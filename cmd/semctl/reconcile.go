@@ -20,8 +20,8 @@ func newReconcileCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reconcile NAME",
 		Short: "Restore missing permits (Redis mode)",
-		Long: `Restore missing permits, so that free and held permits add up to the capacity.
-Permits can go missing only in Redis mode.`,
+		Long: `Restore missing permits in Redis mode. A permit goes missing if a program takes
+it straight from Redis, and crashes before it records itself as a holder.`,
 		Example:           "  semctl reconcile backup",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -27,8 +27,8 @@ func newReleaseCommand(a *app) *cobra.Command {
 		Long: `Release a holder's permits. A holder that is still running finds out at its next
 renewal. Exits with status 1 if the holder has no permit.
 
-The server logs the release as forced, so that the holder's owner can find out
-who took the permit. A script that releases its own permit passes --own.`,
+The server assumes that you are releasing someone else's permit, and logs a
+forced release. If the permit is your own, pass --own.`,
 		Example: `  # Free the permit of a machine that is gone
   semctl release reboot host-7
 

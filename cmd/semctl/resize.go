@@ -15,17 +15,19 @@ import (
 )
 
 const resizeHelp = `Change the capacity, the given settings, or both. The value 0 switches a setting
-off. Once you have set a capacity, the server ignores the one that clients ask
-for. To undo that, delete the semaphore. The next client creates it again,
-without the settings that you gave it.
+off.
+
+Clients can state a capacity when they acquire. Once you set one here, the
+server ignores theirs until you delete the semaphore, and with it its settings.
 
 Shrinking never revokes permits: new grants wait until enough are released.
 Capacity 0 pauses the semaphore and keeps its queue.
 
-The first resize of a semaphore that a client has created makes it permanent,
-unless you set --idle. With --glob, each semaphore keeps its idle time instead.
---glob changes only those that exist now, so change the number in your code or
-template too.`
+A semaphore that was created by an acquire is deleted when idle. Its first
+resize makes it permanent, unless you use --idle or --glob.
+
+--glob changes only existing semaphores. For future ones, change the capacity in
+your code or the server's configuration too.`
 
 type resizeOptions struct {
 	name     string

@@ -22,20 +22,20 @@ import (
 const runHelp = `Wait for a permit, run a command, and release the permit when the command exits.
 
 semctl renews the lease while the command runs. If it cannot, it stops the
-command and its descendants before the lease expires. The command finds its
-permit in SEM_NAME, SEM_HOLDER, SEM_TOKEN, SEM_SLOT and SEM_SLOTS. With --cost,
-it can write its real cost to the file that SEM_COST_FILE names.
+command and its descendants before the lease expires.
 
-With --until-ready, the command is a service that needs the permit only while it
-starts. semctl releases the permit when the URL first answers with a 2xx status,
-or when tcp://host:port accepts a connection. It then disconnects from semserver
-and stays as the service's parent. It can be process 1 of a container.
+The environment variables SEM_NAME, SEM_HOLDER, SEM_TOKEN, SEM_SLOT and
+SEM_SLOTS describe the permit. To correct the estimate in --cost, the command
+can write its real cost to the file $SEM_COST_FILE.
 
-With several --sem, semctl acquires them in that order, within one --wait, and
-the command runs only while it has all of them. Each --capacity and --permits
-belongs to the --sem before it, and the other flags apply to all. The variables
-for the first semaphore end in _1, as in SEM_SLOT_1, those for the second in _2,
-and so on. Those without a number describe the first.
+Use --until-ready for a service that needs the permit only while it starts.
+semctl releases the permit when the URL first answers with a 2xx status, or when
+tcp://host:port accepts a connection. The service keeps running.
+
+If you repeat --sem, the command needs all those semaphores. semctl acquires
+them in the given order, and --wait limits the total wait. Each --capacity and
+--permits belongs to the --sem before it, and other flags apply to all. The
+command gets numbered variables, such as SEM_SLOT_2 for the second semaphore.
 
 The exit status is that of the command, or:
     1  request rejected        76  permit lost, command stopped
