@@ -15,18 +15,18 @@ func nodeCommand() *command.Spec {
 	return &command.Spec{Name: "sem.node", Summary: "Manages the nodes in cluster mode.", Subcommands: []*command.Spec{
 		{Name: "list", Flags: command.Admin, Handler: handleNodeList,
 			Summary: "Lists the nodes of the cluster, sorted by label.",
-			Reply:   "One map per node: id, label, address, role, voter, self, applied_index (-1 if unknown), reachable, version, uptime_ms, and lag in log entries behind the leader. The last two are null if unknown."},
+			Reply:   "One map per node, with these fields: id, label, address, role, voter, self, applied_index, reachable, version, uptime_ms, and lag."},
 		{Name: "add", Usage: "address", Flags: command.Admin, Handler: withClusterAdmin((*Server).addNode),
-			Summary: "Adds the empty node at this peer address.",
+			Summary: "Adds a new node to the cluster. The address is the one at which the other nodes reach it.",
 			Reply:   "The node's ID."},
 		{Name: "remove", Usage: "node", Flags: command.Admin, Handler: withClusterAdmin((*Server).removeNode),
 			Summary: "Removes a node, given by ID or label.",
 			Reply:   "1, or 0 if there is no such node."},
 		{Name: "transfer", Usage: "[node]", Flags: command.Admin, Handler: withClusterAdmin((*Server).transferLeadership),
-			Summary: "Transfers leadership to the given node, or to the best candidate.",
+			Summary: "Makes the given node the leader, or the most up-to-date other node if you name none.",
 			Reply:   "`OK`"},
 		{Name: "snapshot", Flags: command.Admin, Handler: withClusterAdmin((*Server).snapshot),
-			Summary: "Compacts this node's log now, which shortens its next start. This is not a backup.",
+			Summary: "Saves this node's state to disk, so that its next start has fewer logged requests to replay. This is not a backup.",
 			Reply:   "`OK`"},
 	}}
 }

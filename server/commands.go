@@ -39,7 +39,7 @@ func semaphoreCommands() []*command.Spec {
 	return slices.Concat(command.BackendSpecs(), backupCommands(), []*command.Spec{
 		nodeCommand(),
 		{Name: "sem.ping", Flags: command.Fast | command.NoACL, Handler: handleSemPing,
-			Summary: "Checks whether this server is ready, without waiting for a leader or for Redis.",
+			Summary: "Checks whether this server can serve requests. It never waits for the leader or Redis, but answers from what it last knew of them.",
 			Reply:   "`PONG`, or `CLUSTERDOWN` with the reason."},
 		{Name: "sem.help", Flags: command.Fast | command.NoACL, Handler: handleSemHelp,
 			Summary: "Lists the semaphore commands.", Reply: "One line per command."},
