@@ -145,6 +145,28 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 			a.complete(semaphore.Delete{}, semaphore.Create{Capacity: MaxCapacity})
 			a.wantPermits(MaxCapacity, 0)
 		}},
+		{"largest resizes", func(_, _ *server) {}, func(a, _ *server) {
+			for _, capacity := range []int64{0, MaxCapacity, 0} {
+				a.complete(semaphore.Resize{Capacity: semaphore.SomeInt(capacity)})
+				a.wantPermits(capacity, 0)
+			}
+		}},
+		{"long queue is deleted", queueAtB, func(a, _ *server) {
+			a.complete(semaphore.Delete{Force: true})
+			a.wantQueue()
+		}},
+		{"long queue disconnects", queueAtB, func(a, b *server) {
+			ticket := b.tickets - many
+			b.complete(numbered(many, func(holder string) Leave {
+				ticket++
+				return Leave{Holder: holder, Ticket: ticket, KeepPosition: true}
+			})...)
+			a.equal(a.raw("ZCARD", "k:absent"), int64(many))
+
+			a.advance(6 * time.Second)
+			a.complete(Maintain{})
+			a.equal(a.raw("HLEN", "k:waiters"), int64(0))
+		}},
 		{"queue of another server is granted", queueAtB, func(a, b *server) {
 			a.complete(semaphore.Resize{Capacity: semaphore.SomeInt(many)})
 			granted := 0
