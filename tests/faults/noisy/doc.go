@@ -5,8 +5,8 @@
 //
 //   - a renewal fails,
 //   - the server's peak memory exceeds its quota plus the overhead that docs/operation/sizing.md states,
-//   - a renewal takes 500 ms, or
-//   - a call blocks Redis for more than 50 ms, according to its SLOWLOG.
+//   - a renewal takes more than a second, or
+//   - a call blocks Redis for more than 150 ms, according to its SLOWLOG.
 //
 // The last two depend on the machine, so they are only reported unless SEMSERVER_NOISY_IDLE is "yes".
 //

@@ -16,9 +16,15 @@ import (
 )
 
 const (
-	maxRenewal   = 500 * time.Millisecond
-	maxRedisCall = 50 * time.Millisecond
-	maxResident  = 512 << 20
+	// These limits tell a stalled server from a busy one. Both times include waiting for a core, which the attackers use
+	// too. On two cores, a correct server reaches 530 ms for a renewal and 55 ms for a call. One that expires 100,000
+	// leases in a single call to Redis takes 2 s or more for both.
+	//
+	// TestWorkPerCallIsBounded finds smaller regressions of a call, because it counts work instead of time.
+	maxRenewal   = time.Second
+	maxRedisCall = 150 * time.Millisecond
+
+	maxResident = 512 << 20
 
 	// The servers get the defaults that they would choose in a container with a limit of maxResident.
 	maxMemory       = maxResident / 4
