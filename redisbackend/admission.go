@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// maxAdmitted is how many admitted calls may be in flight. Such a call blocks Redis for up to about 15 ms, so this
+// maxAdmitted is how many admitted calls may be in flight. Such a call blocks Redis for about 15 ms, so this
 // bounds the delay that large requests add to a round trip.
 const maxAdmitted = 2
 

@@ -32,7 +32,7 @@ type Call struct {
 	Acknowledged uint64
 	// OutOfMemory selects the function that Redis runs even above maxmemory.
 	OutOfMemory bool
-	// Admitted lets the call block Redis for several milliseconds. Otherwise, only ordinary requests are executed.
+	// Admitted lets the call block Redis for about 15 ms. Otherwise, only ordinary requests are executed.
 	Admitted bool
 
 	Ops []*Op
