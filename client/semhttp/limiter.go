@@ -53,8 +53,8 @@ type Limiter struct {
 	// MaxBufferBytes limits the bytes that have arrived for all requests without a permit. A request whose body does not
 	// fit gets only permits that are free, and otherwise fails with [ErrBufferFull]. If it is zero, the limit is 64 MiB.
 	//
-	// A [client.Group] gets no more of it once it has as much as is still free. So one tenant can take about half, and the
-	// others can still wait. The group of a request is that of its first limit.
+	// One [client.Group] can use about half of the buffer, a second one half of the rest, and so on. That leaves room for
+	// the requests of other tenants. The group of a request is that of its first limit.
 	MaxBufferBytes int64
 
 	// ErrorHandler answers a request that got no permit, or that lost it before the response began.
