@@ -109,15 +109,24 @@ func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *print
 		return err
 	}
 	if settings.OverrulesClients(before, opts.capacity) {
-		logOverruled(out, termtext.Quote(opts.name))
+		opts.logOverruled(out)
 	}
 	return nil
 }
 
 // logOverruled says that the clients no longer set the capacity, and how to give it back to them.
-func logOverruled(out *printer, name string) {
-	out.log(object{{"event", "overruled"}},
-		fmt.Sprintf(`this overrules the capacity in your code from now on; to undo that, run "semctl delete %s" while it is unused`, name))
+func (opts *resizeOptions) logOverruled(out *printer) {
+	verb := "overrules"
+	if opts.dryRun {
+		verb = "would overrule"
+	}
+	duration := "from now on"
+	if opts.glob {
+		duration = "until a semaphore is deleted, for example after its --idle time"
+	}
+
+	const undo = `to undo that, run "semctl delete NAME" while it is unused, which also deletes its settings`
+	out.log(object{{"event", "overruled"}}, fmt.Sprintf("this %s the capacity in your code %s; %s", verb, duration, undo))
 }
 
 func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server, out *printer) error {
@@ -184,6 +193,6 @@ func (r *resizeReport) logSummary(plan *settings.ResizePlan, opts *resizeOptions
 	}, text)
 
 	if plan.OverrulesClients() {
-		logOverruled(r.out, "NAME")
+		opts.logOverruled(r.out)
 	}
 }
