@@ -166,7 +166,7 @@ func noSemaphoreHint(cmd *cobra.Command) string {
 	case "acquire":
 		return acquireHint(flags.Changed("capacity"), flags.Changed("group"))
 	case "reconcile":
-		return "in Redis mode, --capacity N adopts one that was created directly in Redis"
+		return "check the name; in Redis mode, --capacity N adopts one that was created directly in Redis"
 	default:
 		return `check the name with "semctl list", or create it with "semctl create"`
 	}
