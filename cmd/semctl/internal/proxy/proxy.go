@@ -301,7 +301,7 @@ func (p *Proxy) reject(w http.ResponseWriter, r *http.Request, err error) {
 
 	switch {
 	case errors.Is(err, client.ErrNoSemaphore):
-		p.warnings.Log(slog.LevelError, "a semaphore does not exist; create it, or add --capacity N", "", "error", err)
+		p.warnings.Log(slog.LevelError, "a semaphore does not exist; "+p.checker.noSemaphoreHint(), "", "error", err)
 	case rejection.Status == http.StatusInternalServerError:
 		p.warnings.Log(slog.LevelError, "cannot acquire a permit", "", "error", err)
 	case errors.Is(err, client.ErrTooMany):

@@ -178,8 +178,17 @@ func (c *checker) try(ctx context.Context, limit semhttp.Limit, permits int64) e
 	case errors.Is(err, client.ErrTooMany), errors.Is(err, client.ErrNoPermit):
 		return nil
 	case errors.Is(err, client.ErrNoSemaphore):
-		return errors.New("it does not exist; check --sem, create it, or add --capacity N")
+		return errors.New("it does not exist; " + c.noSemaphoreHint())
 	default:
 		return err
 	}
+}
+
+// noSemaphoreHint suggests a fix for a missing semaphore.
+func (c *checker) noSemaphoreHint() string {
+	if c.config.Headers.Group != "" {
+		// --capacity would create it without any limit for the groups.
+		return "check --sem, or create it with: semctl create NAME TOTAL --group-limit N"
+	}
+	return "check --sem, create it, or add --capacity N"
 }

@@ -48,6 +48,14 @@ func TestReadyOnlyWhileTheSemaphoreExists(t *testing.T) {
 	f.awaitReadyz(http.StatusServiceUnavailable, "does not exist")
 }
 
+func TestMissingSemaphoreWithGroupsSuggestsAGroupLimit(t *testing.T) {
+	f := start(t, describe, func(c *Config) {
+		c.Limits[0].Name = "missing"
+		c.Headers.Group = "X-Tenant"
+	})
+	f.awaitReadyz(http.StatusServiceUnavailable, "--group-limit N")
+}
+
 func TestCapacityCreatesTheSemaphoreBeforeTheFirstRequest(t *testing.T) {
 	f := start(t, describe, withOptions(client.Capacity(2)), func(c *Config) { c.Limits[0].Name = "new" })
 	f.awaitReadyz(http.StatusOK, "ok")
