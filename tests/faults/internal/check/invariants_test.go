@@ -20,6 +20,9 @@ func invalidHistories() []invalidHistory {
 	return []invalidHistory{
 		{"over capacity", "capacity", []history.Op{at(0, 10, granted("a", 1, 0)), at(20, 30, granted("b", 2, 0))}, false},
 		{"shared slot", "slots", []history.Op{at(0, 10, onKeyTwo(granted("a", 1, 0))), at(20, 30, onKeyTwo(granted("b", 2, 0)))}, false},
+		{"shared slot after FRESH, before the release", "slots", []history.Op{
+			at(0, 10, granted("a", 1, 0)), at(20, 30, withFresh(granted("a", 2, 0))), at(40, 50, granted("b", 3, 0)), at(60, 70, release("a", 0, 1)),
+		}, false},
 		{"slot out of range", "slots", []history.Op{at(0, 10, granted("a", 1, 1))}, true},
 		{"decreasing token", "tokens", []history.Op{at(0, 10, granted("a", 7, 0)), at(20, 30, release("a", 7, 1)), at(40, 50, granted("b", 6, 0))}, false},
 		{"same token for two holders", "tokens", []history.Op{at(0, 10, granted("a", 7, 0)), at(20, 30, release("a", 7, 1)), at(40, 50, granted("b", 7, 0))}, false},
@@ -148,6 +151,8 @@ func replayed(holder string, token, slot int64, left time.Duration) history.Op {
 }
 
 func withWait(o history.Op, d time.Duration) history.Op { o.Wait = d; return o }
+
+func withFresh(o history.Op) history.Op { o.Fresh = true; return o }
 
 func onKeyTwo(o history.Op) history.Op { o.Key = "two"; return o }
 

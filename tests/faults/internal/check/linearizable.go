@@ -97,10 +97,11 @@ func (c *checker) machine() (*machine, []porcupine.Operation) {
 	return m, operations
 }
 
-// firstUnresolvedEnd returns the call time of the first unresolved request that may have ended g.
+// firstUnresolvedEnd returns the call time of the first unresolved request that may have ended g. Such a request
+// is no step of the model: its outcome is unknown, or it is a release without a token by a holder that has had several grants.
 func (g *grant) firstUnresolvedEnd(c *checker) time.Duration {
 	for _, o := range c.ops {
-		if o.Holder == g.holder && o.Result.Outcome == history.Unknown && mayEnd(o, g) {
+		if o.Holder == g.holder && c.grantForReply(o) == nil && mayEnd(o, g) {
 			return o.Call
 		}
 	}

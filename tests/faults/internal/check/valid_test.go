@@ -13,8 +13,7 @@ func paused(from, to time.Duration, nodes ...int) history.Fault {
 
 // validHistories returns histories that look suspicious but are correct.
 func validHistories() map[string]history.Log {
-	fresh := granted("a", 2, 0)
-	fresh.Fresh = true
+	fresh := withFresh(granted("a", 2, 0))
 	onPaused := timedOut("a")
 	onPaused.Node = 3
 	return map[string]history.Log{
@@ -49,6 +48,9 @@ func validHistories() map[string]history.Log {
 		}),
 		"FRESH replaces the holder's grant": recorded([]history.Op{
 			at(0, 10, granted("a", 1, 0)), at(20, 30, fresh), at(40, 50, check("a", 1, 0)), at(60, 70, check("a", 2, 1)),
+		}),
+		"release without a token after FRESH": recorded([]history.Op{
+			at(0, 10, granted("a", 1, 0)), at(20, 30, fresh), at(40, 50, check("a", 1, 0)), at(60, 70, release("a", 0, 1)), at(80, 90, granted("b", 3, 0)),
 		}),
 		"grants in queue order": recorded([]history.Op{
 			at(0, 10, granted("x", 1, 0)), at(20, 430, withWait(granted("a", 2, 0), 5*second)), at(30, 40, queue("a")),
