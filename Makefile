@@ -177,10 +177,11 @@ govulncheck: ## Look for known vulnerabilities in the Go code that we ship (need
 
 .PHONY: chaos
 chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
+	@mkdir -p .cache
 	$(GO) test -count=1 ./cluster -run GuaranteesHoldUnderFaults -fault-seeds=100 -timeout 60m
 	$(GO) test -count=20 -v ./cluster -run LeaderWithStuckTransfer -max-grant-gap=5s
 	SEMSERVER_CHAOS_TIME=$(or $(FOR),10m) SEMSERVER_CHAOS_NODES=$(or $(NODES),3) SEMSERVER_CHAOS_SEED=$(SEED) \
-	  $(GO) test -count=1 -timeout 0 -v -run 'TestSoak|TestLeaderDiskHangs' ./tests/faults
+	  $(GO) test -count=1 -timeout 0 -v -artifacts -outputdir '$(CURDIR)/.cache' -run 'TestSoak|TestLeaderDiskHangs' ./tests/faults
 
 .PHONY: crash-loop
 crash-loop: ## Repeatedly kill a node under load (ROUNDS=200)

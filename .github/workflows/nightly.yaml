@@ -22,12 +22,15 @@ jobs:
       - uses: ./.github/actions/setup
       - run: make nightly
 
-      # The log has the seed of a failed chaos test. A fuzz test saves its input in a file.
+      # A failed chaos test saves its history, and a fuzz test its input.
       - if: failure()
         uses: actions/upload-artifact@v7
         with:
-          name: fuzz-inputs
-          path: "**/testdata/fuzz"
+          name: failures
+          path: |
+            .cache/_artifacts
+            **/testdata/fuzz
+          include-hidden-files: true
           if-no-files-found: ignore
 
   kubernetes:
