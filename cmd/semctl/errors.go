@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -182,4 +183,15 @@ func acquireHint(hasCapacity, hasGroup bool) string {
 	default:
 		return "add --capacity N after its name to create it"
 	}
+}
+
+// plainWord matches words that a shell takes literally.
+var plainWord = regexp.MustCompile(`^[\w./:-]+$`)
+
+// shellQuote returns s as one word of a command that the user can paste into a shell.
+func shellQuote(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

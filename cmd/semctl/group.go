@@ -12,7 +12,6 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
-	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
 type groupOptions struct {
@@ -57,7 +56,7 @@ NAME" with --group-limit, --group-rate or --group-budget.`,
 }
 
 func (opts *groupOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	advice := fmt.Sprintf("to limit all groups, use: semctl resize %s %s", termtext.Quote(opts.name), opts.flagForAllGroups())
+	advice := fmt.Sprintf("to limit all groups, use: semctl resize %s %s", shellQuote(opts.name), opts.flagForAllGroups())
 	if err := rejectGroupPattern(ctx, c, opts.name, opts.group, advice); err != nil {
 		return err
 	}

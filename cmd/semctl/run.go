@@ -225,5 +225,3 @@ func parseSignal(s string) (syscall.Signal, error) {
 	}
 	return sig, nil
 }
-
-func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
