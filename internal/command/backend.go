@@ -16,7 +16,7 @@ func permitCommands() []*Spec {
 				" [GROUP group] [PRIORITY ms] [MAXWAITERS n] [COST n] [OWNER id] [DETAILS]",
 			privileged: &privilegedOption{"CAPACITY", "sem.create"},
 			Summary:    "Acquires permits, and waits up to WAIT for them.",
-			Reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was granted in time. `lease` is in milliseconds, and `replayed` is 1 if the holder already had the permit. With `DETAILS`, [named fields](#detailed-replies)."},
+			Reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was granted in time. `lease` is the time left in milliseconds, and `replayed` is 1 if the reply repeats an earlier grant. With `DETAILS`, [named fields](#detailed-replies)."},
 		{Name: "sem.poll", Usage: "ms", Flags: Blocking | NoACL | NoMulti, parse: parsePoll,
 			Summary: "Fetches the results of the SEM.ACQUIRE requests that this connection sent with ASYNC. If no result is ready, it waits up to ms milliseconds for one.",
 			Reply:   "`[left, [[tag, result], ...]]`; see [Many waits on one connection](#many-waits-on-one-connection)."},
