@@ -88,8 +88,8 @@ func (m *Metrics) observe(n *Node) {
 		func() int64 { return oneIf(n.proposer.isLeader()) })
 	m.gaugeFunc("semserver_voters_unreachable", "Voting members of the cluster that do not answer.",
 		func() int64 { return unreachableVoters(n.Members()) })
-	m.gaugeFunc("semserver_ready", "1 while this node can serve requests.",
-		func() int64 { return oneIf(n.Ready() == nil) })
+	m.gaugeFunc("semserver_ready", "1 while this node can serve requests, votes, and keeps up with the leader.",
+		func() int64 { return oneIf(n.InSync() == nil) })
 	m.gaugeFunc("semserver_disk_healthy", "0 while writes to the data directory fail or stall.",
 		func() int64 { return oneIf(n.store.Health() == nil) })
 	m.gaugeFunc("semserver_snapshot_due", "1 from when the log needs a snapshot until one has been written.",

@@ -286,6 +286,15 @@ func (n *Node) Ready() error {
 	return nil
 }
 
+// InSync is like Ready, but also fails until the quorum can rely on this node, so that another one may be stopped. A node
+// that is ready but not in sync still serves requests, through the leader. See [membership.Manager.InSync].
+func (n *Node) InSync() error {
+	if err := n.Ready(); err != nil {
+		return err
+	}
+	return n.membership.InSync()
+}
+
 // Members returns the members of the cluster, sorted by label. It does not block.
 func (n *Node) Members() []membership.Member { return n.membership.Members() }
 

@@ -213,10 +213,16 @@ func (a *app) serve(l *listener, loop func(net.Listener) error) {
 	})
 }
 
-// ready returns nil if requests can succeed, and otherwise the reason. Any goroutine may call it.
+// ready returns nil if /readyz should pass, and otherwise the reason. Any goroutine may call it.
+//
+// Operators stop the next node when /readyz passes, so a node must be in sync. SEM.PING asks only whether requests can
+// succeed, because the libraries hang up if it fails.
 func (a *app) ready() error {
 	if !a.started.Load() {
 		return errStarting
+	}
+	if node, ok := a.backend.(*cluster.Node); ok {
+		return node.InSync()
 	}
 	return a.backend.Ready()
 }

@@ -86,7 +86,7 @@ const (
 
 const readinessInterval = time.Second
 
-// watchReadiness logs an error if the server stays unable to execute requests. It returns when ctx ends.
+// watchReadiness logs an error if the server stays not ready. It returns when ctx ends.
 //
 // The backends log the causes, such as a missing quorum or an unreachable Redis, only as warnings, because most are brief.
 func (c *config) watchReadiness(ctx context.Context, ready func() error) {

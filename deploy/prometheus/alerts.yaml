@@ -60,7 +60,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot execute requests; /readyz gives the reason."
+          summary: "{{ $labels.instance }} is not ready; /readyz gives the reason."
 
       - alert: SemserverMemoryFull
         expr: max by (job) (semserver_memory_used_bytes / (semserver_memory_max_bytes > 0)) > 0.8

@@ -86,7 +86,7 @@ tests:
         eval_time: 55m
         exp_alerts:
           - exp_labels: {severity: critical, job: s, instance: a}
-            exp_annotations: {summary: "a cannot execute requests; /readyz gives the reason."}
+            exp_annotations: {summary: "a is not ready; /readyz gives the reason."}
 
   - interval: 1m
     input_series:

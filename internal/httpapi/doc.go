@@ -3,7 +3,7 @@
 //	/             the web console
 //	/v1           the JSON API, described by openapi.yaml
 //	/livez        200 while the process is running
-//	/readyz       200 while the backend can execute requests, otherwise 503 and the reason
+//	/readyz       200 while the server is ready (Config.Ready), otherwise 503 and the reason
 //	/metrics      Prometheus metrics
 //	/debug/pprof  Go's profiles, for administrators
 //

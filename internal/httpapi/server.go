@@ -42,7 +42,7 @@ const DefaultMaxConns = 4096
 
 // Config configures a Server.
 type Config struct {
-	// Ready returns nil while the backend can execute requests, and otherwise the reason. It is called
+	// Ready returns nil while /readyz should pass, and otherwise the reason. It is called
 	// concurrently and for anyone, so it must not block or do I/O.
 	Ready func() error
 	// Metrics has the server's own metrics. Anyone may gather them, so that must not use the backend.

@@ -64,6 +64,28 @@ func TestClusterWipedNodeReplacesItsOldIdentity(t *testing.T) {
 	lost.Dial().Want(1, "SEM.RELEASE", "pool", "a")
 }
 
+// The old node leaves the cluster before the new one votes. In between, stopping another node loses the quorum.
+func TestClusterNodesAreReplacedWithoutAPause(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 3)
+	held := cluster.Leader().Dial().Acquire("pool", "CAPACITY", 1, "HOLDER", "a", "LEASE", 600_000)
+
+	for _, n := range cluster.Nodes {
+		n.Stop()
+		n.Wipe()
+		n.Launch()
+		testutil.Await(t, n.Readyz)
+
+		votes := func(m testserver.Member) bool { return m.Self && m.Voter }
+		if !slices.ContainsFunc(members(t, n), votes) {
+			t.Fatalf("node %v passes /readyz before it votes", n)
+		}
+	}
+
+	cluster.AwaitMembers(3)
+	cluster.Leader().Dial().Want(1, "SEM.CHECK", "pool", "a", held.Token)
+}
+
 // The first node has no address to ask for its cluster, and its flag allows it to form one alone.
 func TestClusterWipedFirstNodeFormsNoSecondCluster(t *testing.T) {
 	t.Parallel()

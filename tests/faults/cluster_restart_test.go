@@ -3,6 +3,7 @@ package faults
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -97,6 +98,55 @@ func TestRollingRestart(t *testing.T) {
 	cancel()
 	wg.Wait()
 	t.Logf("%d requests, %d retried", sent.Load(), retried.Load())
+}
+
+// An operator stops the next node as soon as /readyz passes. Nothing commits then until the returning node has the whole
+// log, which takes a round trip for every 32 entries.
+func TestReturningNodeIsNotReadyUntilItHasCaughtUp(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, 3, "--election-timeout", "2s")
+	leader := cluster.Leader()
+	followers := cluster.Without(leader)
+	returning, next := followers[0], followers[1]
+	c := leader.Dial()
+	held := c.Acquire("pool", "CAPACITY", 3, "HOLDER", "a", "LEASE", 600_000)
+
+	returning.Stop()
+	for range 3000 {
+		c.Want(1, "SEM.CHECK", "pool", "a", held.Token) // one entry each
+	}
+	missed := leader.MustRaft().Applied
+	cluster.Network.Set(netfault.Rule{Delay: 30 * time.Millisecond}, netfault.All(3)...)
+	returning.Launch()
+
+	// While it is behind, the node says so, and still serves its clients.
+	testutil.Await(t, func() error {
+		err := returning.Readyz()
+		if err == nil {
+			t.Fatalf("/readyz has passed without a report of the lag, at entry %d of %d", returning.MustRaft().Applied, missed)
+		}
+		if strings.Contains(err.Error(), "log entries behind the leader") {
+			return nil
+		}
+		return err
+	})
+	metrics, err := returning.Get("/metrics")
+	noError(t, err)
+	if !strings.Contains(metrics, "\nsemserver_ready 0\n") {
+		t.Error("semserver_ready is not 0, so no alert would fire")
+	}
+	client := returning.Dial()
+	client.Want("PONG", "SEM.PING")
+	client.Acquire("pool", "HOLDER", "b", "LEASE", 600_000)
+	noError(t, leader.Readyz())
+
+	testutil.Await(t, returning.Readyz)
+	if got := returning.MustRaft().Applied; got < missed {
+		t.Fatalf("/readyz passes at entry %d of %d", got, missed)
+	}
+	next.Stop()
+	c.Acquire("pool", "HOLDER", "c")
+	noError(t, returning.Readyz())
 }
 
 // retrier is a client that retries each request once, on the next node.

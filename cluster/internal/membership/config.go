@@ -18,6 +18,7 @@ const (
 	discoveryTimeout = 10 * time.Second // how long a node looks for its cluster before it gives up
 	unreachableAfter = 3 * time.Second  // how long a member may be silent before it is unreachable
 	absencePatience  = 5 * time.Minute  // how long a member may be away, as for a reboot, before that is an error
+	maxLag           = 5 * time.Second  // how far behind the leader a node may be, and still be in sync
 	logInterval      = 30 * time.Second // the minimum time between repeats of a log message
 
 	// maxReplicationTime is how long an entry may take to reach a follower. The transport gives up after this time.

@@ -52,7 +52,7 @@ type node struct {
 	*Manager          // nil while stopped
 	cfg               Config
 	listen, advertise string
-	store             *raft.InmemStore
+	store             *memoryStore
 	log               testutil.LogBuffer
 	endpoint          *endpoint
 	raft              *raft.Raft
@@ -71,6 +71,20 @@ func (n *node) describe(other *node) Member {
 		}
 	}
 	return Member{}
+}
+
+// memoryStore is a node's disk.
+type memoryStore struct {
+	*raft.InmemStore
+	rejects atomic.Bool // it stores no entries; the node still answers heartbeats
+}
+
+// StoreLogs implements raft.LogStore.
+func (m *memoryStore) StoreLogs(entries []*raft.Log) error {
+	if m.rejects.Load() {
+		return errors.New("rejected")
+	}
+	return m.InmemStore.StoreLogs(entries)
 }
 
 // configFSM remembers which nodes were removed.
@@ -145,7 +159,7 @@ func uniqueLabels(cfg *Config) { cfg.UniqueLabel = true }
 
 // wipe gives a stopped node an empty disk.
 func (s *sim) wipe(n *node) {
-	n.cfg.Dir, n.store = s.TempDir(), raft.NewInmemStore()
+	n.cfg.Dir, n.store = s.TempDir(), &memoryStore{InmemStore: raft.NewInmemStore()}
 	n.cfg.Identity = storage.NewIdentityStore(n.cfg.Dir, storage.Identity{ID: storage.NewID()})
 }
 
@@ -234,6 +248,12 @@ func (s *sim) restart(nodes ...*node) {
 	s.Helper()
 	s.stop(nodes...)
 	s.start(nodes...)
+}
+
+// commit adds an entry to the log.
+func (s *sim) commit(leader *node) {
+	s.Helper()
+	s.must(leader.raft.Apply(nil, 0).Error())
 }
 
 // settle lets several rounds of background work pass, enough for a dead member to become unreachable.

@@ -16,8 +16,8 @@ import (
 // Manager manages the cluster membership of one node. It is safe for concurrent use.
 //
 // Call [New], serve the network, call [Manager.Preflight], start Raft, and call [Manager.Start]. Before
-// Start, the methods that involve the leader must not be called: Leader, Members, Ready, Add, Remove, Transfer,
-// HandOver, Successor and Replaced.
+// Start, the methods that involve the leader must not be called: Leader, Members, Ready, InSync, Add, Remove,
+// Transfer, HandOver, Successor and Replaced.
 type Manager struct {
 	self         *localNode
 	client       client

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +19,16 @@ type memberList struct {
 	mu      sync.Mutex
 	records map[string]record // by node ID
 	polled  time.Time         // when the last poll ended, or the list was created
+	commits []commitSample    // one from each recent refresh, oldest first
 }
+
+// commitSample says how far the leader had got at some time.
+type commitSample struct {
+	index uint64 // the leader's nodeInfo.Applied
+	at    time.Time
+}
+
+func (s commitSample) outdated() bool { return time.Since(s.at) > maxLag }
 
 // record is what this node knows about a member.
 type record struct {
@@ -107,6 +117,21 @@ func (l *memberList) recordMiss(id string) {
 		r.missed = true
 		l.records[id] = r
 	}
+}
+
+// recordCommit adds a sample, and drops the outdated ones.
+func (l *memberList) recordCommit(index uint64, at time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.commits = slices.DeleteFunc(l.commits, commitSample.outdated)
+	l.commits = append(l.commits, commitSample{index: index, at: at})
+}
+
+// recentCommits returns the samples that are not outdated, oldest first.
+func (l *memberList) recentCommits() []commitSample {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(l.commits), commitSample.outdated)
 }
 
 // seed stores the metadata of the nodes that are about to form a cluster. It overwrites any records of them from an
@@ -232,6 +257,7 @@ func (l *memberList) refresh(ctx context.Context) {
 
 	var err error
 	if l.self.leading() {
+		l.recordCommit(l.self.raft.AppliedIndex(), time.Now()) // so that this node is in sync when it steps down
 		_, err = l.poll(ctx)
 	} else {
 		err = l.copyFromLeader(ctx)
@@ -255,6 +281,7 @@ func (l *memberList) copyFromLeader(ctx context.Context) error {
 		return errNoLeader
 	}
 
+	asked := time.Now()
 	resp, err := l.client.call(ctx, l.address(id, address), request{Op: opMembers}, probeTimeout)
 	if err != nil {
 		return err
@@ -263,6 +290,9 @@ func (l *memberList) copyFromLeader(ctx context.Context) error {
 		l.update(m.Info, time.Now().Add(-m.Age))
 		if m.Missed {
 			l.recordMiss(m.Info.ID)
+		}
+		if m.Info.ID == id {
+			l.recordCommit(m.Info.Applied, asked)
 		}
 	}
 	return nil

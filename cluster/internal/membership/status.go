@@ -141,6 +141,34 @@ func (m *Manager) Ready(hasLeader bool) error {
 	return errNoLeader
 }
 
+// InSync returns nil if the quorum can rely on this node, and otherwise the reason. The node must vote, and must have
+// stored what the leader had committed at some time within maxLag. InSync does not judge the other members.
+//
+// The lag is a time, because no number of entries suits every cluster. A busy one writes thousands in a second, and a
+// follower of a quiet one can be stuck for hours and lack only a few.
+func (m *Manager) InSync() error {
+	if m.self.leading() {
+		return nil
+	}
+
+	commits := m.list.recentCommits()
+	if len(commits) == 0 {
+		return errors.New("this node cannot ask the leader for its progress; if that lasts, check the network between the nodes")
+	}
+
+	// The last index of the log would not do, because it may belong to an entry of a deposed leader.
+	applied := m.self.raft.AppliedIndex()
+	if applied < commits[0].index {
+		missing := commits[len(commits)-1].index - applied
+		return fmt.Errorf("this node is %d log entries behind the leader; if it does not catch up, check the network and its disk", missing)
+	}
+
+	if !slices.Contains(m.self.voters(), m.self.id) {
+		return errors.New("this node does not vote yet")
+	}
+	return nil
+}
+
 // stalledLeader returns an error if there is a leader that commits nothing.
 func (m *Manager) stalledLeader() error {
 	leader, _ := m.self.leader()

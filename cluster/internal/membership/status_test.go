@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 )
 
 func TestReadyNodeDescribesAllMembers(t *testing.T) {
@@ -50,6 +51,75 @@ func TestReadyReportsMissingQuorum(t *testing.T) {
 		s.wantError(n[0].Ready(true), "waiting for the member list")
 		settle()
 		s.wantError(n[0].Ready(false), "no leader can be reached: 1 of 3 voting nodes found, 2 needed")
+	})
+}
+
+func TestFollowerThatStoresNothingFallsOutOfSync(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		settle()
+		stuck := n[2]
+		stuck.store.rejects.Store(true)
+		s.commit(n[0])
+
+		time.Sleep(maxLag / 2)
+		equal(s, "InSync after a short delay", stuck.InSync(), nil)
+		time.Sleep(maxLag)
+		s.wantError(stuck.InSync(), "this node is 1 log entries behind the leader")
+		equal(s, "Ready", stuck.Ready(true), nil)
+		equal(s, "InSync of the other follower", n[1].InSync(), nil)
+
+		stuck.store.rejects.Store(false)
+		s.waitFor("the follower to catch up", func() bool { return stuck.InSync() == nil })
+	})
+}
+
+// After a freeze or a partition, what the node knew of the leader says nothing about its lag.
+func TestNodeWithoutRecentWordFromTheLeaderIsNotInSync(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		n[1].Close() // ends the refreshes
+		time.Sleep(maxLag + time.Second)
+		s.wantError(n[1].InSync(), "cannot ask the leader")
+	})
+}
+
+func TestNodesStayInSyncThroughLoadAndLossOfAMember(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		s.net.raftDelay.Store(int64(50 * time.Millisecond))
+		keepBusy := func(leader *node, running ...*node) {
+			for start := time.Now(); time.Since(start) < 2*maxLag; {
+				s.commit(leader)
+				for _, node := range running {
+					equal(s, "InSync of "+node.cfg.Label, node.InSync(), nil)
+				}
+			}
+		}
+		keepBusy(n[0], n...)
+
+		s.must(n[0].Transfer(s.Context(), n[1].id()))
+		keepBusy(n[1], n...)
+
+		s.stop(n[2])
+		s.net.blackhole(n[2].listen)
+		keepBusy(n[1], n[:2]...)
+	})
+}
+
+func TestNonVoterIsNotInSync(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a, j := s.newCluster(1)[0], s.newNode()
+		s.start(j)
+		s.must(errOf(a.Add(s.Context(), j.listen)))
+		a.changer.lock <- struct{}{} // blocks the promotion
+		settle()
+		s.wantError(j.InSync(), "does not vote yet")
+		equal(s, "Ready", j.Ready(true), nil)
+		equal(s, "InSync of the only voter", a.InSync(), nil)
+
+		<-a.changer.lock
+		s.waitFor("the promotion", func() bool { return j.InSync() == nil })
 	})
 }
 

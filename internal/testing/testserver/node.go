@@ -133,7 +133,7 @@ func withoutOverridden(args []string) []string {
 // current returns the latest process. The node must have been launched.
 func (n *Node) current() *process.Process { return n.processes[len(n.processes)-1] }
 
-// AwaitReady waits until the node serves clients. A node of a cluster needs a quorum for that.
+// AwaitReady waits until the node has passed /readyz. A node of a cluster needs a quorum for that, and must vote.
 func (n *Node) AwaitReady() {
 	n.t.Helper()
 	if err := n.current().AwaitReady(); err != nil {

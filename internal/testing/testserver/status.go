@@ -2,6 +2,8 @@ package testserver
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"strconv"
 	"time"
 
@@ -70,6 +72,31 @@ func (n *Node) AwaitCatchUp(other *Node) {
 	n.t.Helper()
 	want := other.MustRaft().Applied
 	n.AwaitRaft(fmt.Sprintf("entry %d applied", want), func(s RaftStatus) bool { return s.Applied >= want })
+}
+
+// Readyz returns nil if the node passes /readyz, and otherwise the reason. Any goroutine may call it.
+func (n *Node) Readyz() error {
+	_, err := n.Get("/readyz")
+	return err
+}
+
+// Get returns the body of a path on the HTTP port. Any status but 200 is an error. Any goroutine may call it.
+func (n *Node) Get(path string) (string, error) {
+	client := http.Client{Timeout: resptest.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := client.Get("http://" + n.HTTP + path)
+	if err != nil {
+		return "", fmt.Errorf("node %v: %w", n, err)
+	}
+	defer response.Body.Close()
+
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		return "", fmt.Errorf("node %v: %s: %w", n, path, err)
+	}
+	if response.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("node %v: %s: %s", n, path, body)
+	}
+	return string(body), nil
 }
 
 // Member is a row of SEM.NODE LIST.
