@@ -95,7 +95,7 @@ test-docs: build redis ## tests/docs: the commands and the code on every page (A
 
 .PHONY: test-deploy
 test-deploy: build prometheus ## tests/deploy: the rendered Helm chart, the compose file and the runbooks for systemd
-	@tools/install bwrap ip openssl python3-venv
+	@tools/install bwrap curl ip openssl python3-venv
 	@tools/install-pinned helm kubernetes-validate docker-compose
 	$(GO) test -tags deploy -count=1 -parallel 8 ./tests/deploy $(ARGS)
 

@@ -70,10 +70,11 @@ func TestSystemdRecoversFromLossOfTwoDisks(t *testing.T) {
 	l.WantIntact(3)
 }
 
-func TestSystemdReplacesNode(t *testing.T) {
+// It replaces the damaged node, and then the other two without a pause.
+func TestSystemdReplacesNodes(t *testing.T) {
 	m, l := systemdDrill(t, drill.Routine)
 	damageDisks(m[2])
-	drill.OpenRunbook(t, "Replace a node", "systemd").Next(m[2])
+	drill.OpenRunbook(t, "Replace a node", "systemd").Next(m[2], m[1], m[0])
 	l.WantIntact(3)
 }
 

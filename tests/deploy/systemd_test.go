@@ -72,7 +72,7 @@ func (m *machine) configure(peers []*machine) {
 	}
 	settings := readFile(m.root + settingsFile)
 	settings = regexp.MustCompile(`(?m)^#(listen|password-file|bootstrap-expect|cluster-secret-file):`).ReplaceAllString(settings, "$1:")
-	settings += fmt.Sprintf("peer-listen: %s:7361\njoin: %s\nhttp: %[1]s:7362\n", m.ip, strings.Join(join, ","))
+	settings += fmt.Sprintf("peer-listen: %s:7361\njoin: %s\nhttp: 0.0.0.0:7362\n", m.ip, strings.Join(join, ","))
 
 	m.write(settingsFile, settings)
 	m.write("/etc/semserver/password", machinePassword)
