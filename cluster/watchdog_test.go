@@ -310,7 +310,7 @@ func TestLeaderIsNotReadyWhileNoFollowerStoresEntries(t *testing.T) {
 		c.disks[n].setFull(true)
 	}
 	doAsync(c.leader, forHolder("a", 0))
-	c.awaitReadiness(c.leader, "cannot commit requests")
+	c.awaitReadiness(c.leader, "cannot commit requests; check the network")
 
 	c.disks[c.followers[0]].setFull(false)
 	c.awaitReadiness(c.leader, "<nil>")

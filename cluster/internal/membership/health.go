@@ -144,6 +144,7 @@ func (a absences) check(h *peerHealth) {
 		if a[id] == nil {
 			a[id] = &absence{log: h.logger(id, string(s.Address))}
 		}
-		a[id].Persists(a[id].log, h.self.patience, "node stays unreachable; start it, replace it, or remove it with semctl node remove")
+		a[id].Persists(a[id].log, h.self.patience,
+			"node stays unreachable; check the network, and then start it, replace it, or remove it with semctl node remove")
 	}
 }

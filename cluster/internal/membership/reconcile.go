@@ -152,7 +152,8 @@ func (r *reconciler) reportMissingQuorum() {
 		return
 	}
 	point := storage.RecoveryPointOf(r.self.id, r.self.raft)
-	r.self.limiter.Log(slog.LevelWarn, "no quorum; start the missing nodes, or recover if they are permanently lost", point,
+	r.self.limiter.Log(slog.LevelWarn,
+		"no quorum; check the network and start the missing nodes, or recover if they are permanently lost", point,
 		"error", err, "recover_single", point)
 }
 

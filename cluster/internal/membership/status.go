@@ -136,7 +136,7 @@ func (m *Manager) Ready(hasLeader bool) error {
 		return err
 	}
 	if err := m.list.missingQuorum(); err != nil {
-		return fmt.Errorf("%w: %w", errNoLeader, err)
+		return fmt.Errorf("%w: %w; check the network, and that the other nodes run", errNoLeader, err)
 	}
 	return errNoLeader
 }
@@ -173,7 +173,7 @@ func (m *Manager) InSync() error {
 func (m *Manager) stalledLeader() error {
 	leader, _ := m.self.leader()
 	if r := m.list.get(leader); r.Writes.CommitsStalled && !r.unreachable() {
-		return fmt.Errorf("the leader (%s) cannot commit requests; check its log, and the disks of all nodes", r.Label)
+		return fmt.Errorf("the leader (%s) cannot commit requests; check the network between the nodes, their disks, and its log", r.Label)
 	}
 	return nil
 }

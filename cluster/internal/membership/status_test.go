@@ -50,7 +50,8 @@ func TestReadyReportsMissingQuorum(t *testing.T) {
 		equal(s, "Ready before the others had time to answer", n[0].Ready(false), error(errNoLeader))
 		s.wantError(n[0].Ready(true), "waiting for the member list")
 		settle()
-		s.wantError(n[0].Ready(false), "no leader can be reached: 1 of 3 voting nodes found, 2 needed")
+		s.wantError(n[0].Ready(false), "no leader can be reached: 1 of 3 voting nodes found, 2 needed; check the network")
+		s.waitLog(n[0], "no quorum; check the network")
 	})
 }
 
