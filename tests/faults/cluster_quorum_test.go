@@ -1,12 +1,15 @@
 package faults
 
 import (
+	"os"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testing/netfault"
 	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 // A waiter with a long WAIT must survive the outage, and get its permit afterwards.
@@ -98,6 +101,31 @@ func TestRequestsFailPromptlyWithoutQuorum(t *testing.T) {
 			c.AwaitQueue("pool") // requests that got UNCERTAIN have left the queue
 		})
 	}
+}
+
+// Three machines start from an image in which a server has run, and cannot reach each other at first.
+func TestCopiesOfASingleNodeStopWhenTheyMeet(t *testing.T) {
+	t.Parallel()
+	image := testserver.Config{NoRace: true}.Start(t)
+	image.Stop()
+	cluster := testserver.Config{NetworkFaults: true, NoRace: true}.NewCluster(t, 3)
+	for _, n := range cluster.Nodes {
+		noError(t, os.CopyFS(n.DataDir, os.DirFS(image.DataDir)))
+	}
+
+	cluster.Network.Set(netfault.Rule{Cut: true}, netfault.All(3)...)
+	cluster.Start()
+	for _, n := range cluster.Nodes {
+		n.AwaitLog("fewer voters than --bootstrap-expect")
+	}
+
+	cluster.Network.Heal()
+	testutil.Until(t, "at most one copy runs", func() bool { return len(cluster.Running()) <= 1 })
+	stopped := slices.DeleteFunc(slices.Clone(cluster.Nodes), (*testserver.Node).Running)
+	for _, n := range stopped {
+		n.AwaitFailure("a copy of its data directory is in use")
+	}
+	cluster.Kill() // the last copy may be about to stop too
 }
 
 // pendingRequest is a request that has been sent, and whose reply is due after a timeout.

@@ -91,7 +91,7 @@ func (c client) probeOther(ctx context.Context, address string) (nodeInfo, bool)
 		return nodeInfo{}, false
 	}
 	if info.ID == c.self.id {
-		c.duplicateFound(address)
+		c.duplicateFound(address, info)
 		return nodeInfo{}, false
 	}
 	return info, true
@@ -99,10 +99,15 @@ func (c client) probeOther(ctx context.Context, address string) (nodeInfo, bool)
 
 // duplicateFound handles another process with this node's ID, which means that a data directory was copied. This node
 // keeps running only if its Raft configuration lists it at its current address. The two processes do not coordinate,
-// so it can happen that both stop, or neither.
-func (c client) duplicateFound(address string) {
+// so it can happen that both stop.
+//
+// The address proves nothing for an only voter, which elects itself and then lists itself wherever it runs. So it also
+// stops if the other process runs Raft. One that is still starting makes the same check, and stops itself.
+func (c client) duplicateFound(address string, other nodeInfo) {
 	c.self.logLimited(slog.LevelError, "another process runs on a copy of this node's data directory", "address", address)
-	if !c.self.listedAtOwnAddress() {
+
+	bothCanGrant := c.self.onlyVoter() && other.running()
+	if bothCanGrant || !c.self.listedAtOwnAddress() {
 		c.self.stop(errDuplicate)
 	}
 }

@@ -163,6 +163,9 @@ func (n *localNode) voters() []string {
 	return ids
 }
 
+// onlyVoter reports whether this node is a quorum by itself.
+func (n *localNode) onlyVoter() bool { return slices.Equal(n.voters(), []string{n.id}) }
+
 // quorum is the number of voters that make a majority.
 func (n *localNode) quorum() int { return len(n.voters())/2 + 1 }
 

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,8 +56,7 @@ func New(cfg Config) *Manager {
 //
 // Preflight writes nothing, ignores addresses that do not answer, and takes at most a second.
 func (m *Manager) Preflight() error {
-	onlyVoter := slices.Equal(m.self.voters(), []string{m.self.id})
-	if !m.self.HasState || !onlyVoter {
+	if !m.self.HasState || !m.self.onlyVoter() {
 		return nil
 	}
 

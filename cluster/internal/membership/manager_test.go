@@ -47,6 +47,56 @@ func TestDuplicateStopsBeforeItConnects(t *testing.T) {
 	})
 }
 
+func TestCopyThatIsStartingStopsNoRunningNode(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a := s.newCluster(1)[0]
+		duplicate := s.clone(a)
+		a.cfg.Join = addresses(a, duplicate)
+		s.restart(a)
+		s.listen(duplicate)
+		s.waitLog(a, "runs on a copy")
+		settle()
+		s.waitCluster(a)
+	})
+}
+
+// The copy is from the time when the node was alone, so it elects itself.
+func TestCopyStopsNoClusterOfSeveralVoters(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a := s.newCluster(1)[0]
+		duplicate := s.clone(a)
+		b, c := s.newNode(a), s.newNode(a)
+		s.start(b, c)
+		s.waitCluster(a, b, c)
+
+		s.stop(a)
+		duplicate.cfg.Join = nil
+		s.start(duplicate)
+		s.waitCluster(duplicate)
+
+		a.cfg.Join = addresses(duplicate, b, c)
+		s.start(a)
+		s.waitLog(a, "runs on a copy")
+		settle()
+		s.waitCluster(a, b, c)
+	})
+}
+
+// Each of the two is listed at its own address. This is what a supervisor meets when it restarts a copy that has stopped.
+func TestOnlyVoterDoesNotStartBesideARunningCopy(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a := s.newCluster(1)[0]
+		duplicate := s.clone(a)
+		s.stop(a)
+		s.start(duplicate)
+		s.waitCluster(duplicate)
+
+		a.cfg.Join = addresses(a, duplicate)
+		s.listen(a)
+		equal(s, "Preflight", codeOf(a.Preflight()), errDuplicate)
+	})
+}
+
 func TestSlowChangeDoesNotStallMemberList(t *testing.T) {
 	simulate(t, func(s *sim) {
 		a, j := s.newCluster(1)[0], s.newNode()

@@ -55,9 +55,17 @@ func (r *reconciler) step(ctx context.Context) time.Duration {
 
 // checkBootstrapExpect logs an error if BootstrapExpect is no majority of the voters. That many nodes could lose their
 // disks and form a second cluster, while the others are out of reach and keep their quorum.
+//
+// The leader also warns while there are fewer voters than BootstrapExpect, because the operator counts on more.
 func (r *reconciler) checkBootstrapExpect() {
 	expect := r.self.BootstrapExpect
 	voters := len(r.self.voters())
+	if voters < expect && r.self.leading() {
+		r.self.logLimited(slog.LevelWarn,
+			"the cluster has fewer voters than --bootstrap-expect: start the missing nodes on empty data directories, or lower the flag",
+			"bootstrap_expect", expect, "voters", voters)
+	}
+
 	if expect == 0 || expect > voters/2 {
 		r.lowExpect.End(r.self.Logger)
 		return
@@ -176,7 +184,13 @@ func (r *reconciler) checkJoinAddresses(ctx context.Context) {
 
 	if mismatch == nil || r.foundOwnCluster {
 		r.mismatchSince = time.Time{}
-		r.nextJoinCheck = time.Now().Add(logInterval)
+
+		// An only voter that expects more nodes may be one of several copies, which all grant permits until discovery
+		// finds another. So it keeps checking in every round.
+		mayBeCopy := r.self.onlyVoter() && r.self.BootstrapExpect > 1
+		if !mayBeCopy {
+			r.nextJoinCheck = time.Now().Add(logInterval)
+		}
 		return
 	}
 

@@ -146,3 +146,19 @@ func TestSingleNodeSurvivesBriefJoinMismatches(t *testing.T) {
 		}
 	})
 }
+
+func TestLeaderWarnsWhileThereAreFewerVotersThanExpected(t *testing.T) {
+	simulate(t, func(s *sim) {
+		const warning = "fewer voters than --bootstrap-expect"
+		a := s.newCluster(1)[0]
+		a.cfg.BootstrapExpect = 2
+		s.restart(a)
+		s.waitFor("two warnings", func() bool { return a.log.Count(warning) == 2 })
+
+		b := s.newNode(a)
+		s.start(b)
+		s.waitCluster(a, b)
+		time.Sleep(2 * logInterval)
+		equal(s, "warnings", a.log.Count(warning), 2)
+	})
+}
