@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testing/netfault"
 	"github.com/semserver/semserver/internal/testing/resptest"
@@ -78,6 +79,16 @@ func fillVolume(t *testing.T, volume string) {
 	}
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
+	}
+}
+
+// removeFillers undoes fillVolume.
+func removeFillers(t *testing.T, volume string) {
+	t.Helper()
+	fillers, err := filepath.Glob(filepath.Join(volume, "filler*"))
+	noError(t, err)
+	for _, filler := range fillers {
+		noError(t, os.Remove(filler))
 	}
 }
 
@@ -163,6 +174,41 @@ func TestNodeStartsOnVolumeThatAnotherProgramHasFilled(t *testing.T) {
 		noError(t, growLog(n, 1))
 		noError(t, n.Dial().CheckUsage("pool", 200, 0, 0))
 	}
+}
+
+// After the restarts, the current segment is sparse. So the next lack of space fails the append, and not the reservation.
+func TestNodeOutlastsVolumeThatFillsAgainAfterARestart(t *testing.T) {
+	t.Parallel()
+	volume := mountVolume(t, 250)
+	n := testserver.Config{NoRace: true, Flags: []string{"--hold", "1s"}}.New(t)
+	n.DataDir = filepath.Join(volume, "data")
+	n.Start()
+	takeAllPermits(n.Dial())
+	for range 2 {
+		n.Kill()
+		fillVolume(t, volume)
+		n.Start()
+	}
+	removeFillers(t, volume)
+	testutil.Await(t, func() error { return growLog(n, 1) })
+
+	// Small entries still fit into the last block for a while, so count from when the node was last ready.
+	const longerThanOtherFailuresMayLast = 32 * time.Second
+	fillVolume(t, volume)
+	for lastReady := time.Now(); time.Since(lastReady) < longerThanOtherFailuresMayLast; time.Sleep(100 * time.Millisecond) {
+		if !n.Running() {
+			t.Fatal("the node has exited")
+		}
+		if n.Readyz() == nil {
+			_ = growLog(n, 1) // fails, which is its purpose
+			lastReady = time.Now()
+		}
+	}
+
+	removeFillers(t, volume)
+	testutil.Await(t, func() error { return growLog(n, 1) })
+	n.Restart()
+	noError(t, n.Dial().CheckUsage("pool", 200, 0, 0))
 }
 
 func TestNodeStartsOnVolumeThatItsLogHasFilled(t *testing.T) {

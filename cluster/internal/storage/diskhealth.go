@@ -72,22 +72,22 @@ func (h *diskHealth) track(op diskOp, write func() error) error {
 		return nil
 	}
 	h.report()
-	if h.fatal != nil && needsRestart(op, err, time.Since(since)) {
+	if h.fatal != nil && needsRestart(err, time.Since(since)) {
 		h.fatal(fmt.Errorf("cannot write to the data directory any more: %w; check the disk and restart the node", err))
 	}
 	return err
 }
 
 // needsRestart reports whether there is no point in waiting for a failure to pass.
-func needsRestart(op diskOp, err error, failingFor time.Duration) bool {
+func needsRestart(err error, failingFor time.Duration) bool {
 	// raft-wal tries only once to start the next segment. Open finishes that rotation.
 	if errors.Is(err, raftwal.ErrSealed) {
 		return true
 	}
 
-	// The log is intact and the old bound still holds, so the node goes on as soon as there is space.
-	full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-	if full && (op == opReserve || op == opLowerBound) {
+	// The log is intact and the old bound still holds, so the node goes on as soon as there is space. An append can fail
+	// despite the reservation, because a segment is sparse after a start on a full volume.
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return false
 	}
 	return failingFor >= maxFailure

@@ -68,6 +68,9 @@ func TestOnlyALastingFailureIsFatal(t *testing.T) {
 		}{
 			{opReserve, syscall.ENOSPC, 100, nil},
 			{opLowerBound, syscall.ENOSPC, 100, nil},
+			{opAppend, syscall.ENOSPC, 100, nil},
+			{opAppend, syscall.EDQUOT, 100, nil},
+			{opAppend, nil, 1, nil},
 			{opAppend, syscall.EIO, 29, nil},
 			{opAppend, nil, 1, nil},
 			{opAppend, syscall.EIO, 29, nil},
