@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"strings"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
@@ -110,6 +111,9 @@ func checkNoForeignFiles(dir string) error {
 
 	var foreign string
 	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), ".") {
+			continue // a new volume may come with a folder that cannot be removed, such as .snapshot or .zfs
+		}
 		switch e.Name() {
 		case identityFile:
 			return nil // another process has just created it, and holds the lock

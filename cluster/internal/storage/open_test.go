@@ -28,6 +28,15 @@ func TestOpenRefusesUnsuitableDirectory(t *testing.T) {
 	wantRefusal(t, Options{Dir: dir}, `contains "notes.txt"`)
 }
 
+func TestOpenAcceptsWhatComesWithANewVolume(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, name := range []string{"lost+found", ".snapshot", ".zfs"} {
+		must(t, os.Mkdir(filepath.Join(dir, name), 0o500))
+	}
+	open(t, dir)
+}
+
 func TestOnlyOneConcurrentOpenSucceeds(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "new")
