@@ -56,11 +56,12 @@ func (r *reconciler) step(ctx context.Context) time.Duration {
 // checkBootstrapExpect logs an error if BootstrapExpect is no majority of the voters. That many nodes could lose their
 // disks and form a second cluster, while the others are out of reach and keep their quorum.
 //
-// The leader also warns while there are fewer voters than BootstrapExpect, because the operator counts on more.
+// The leader also warns while there are fewer voters than BootstrapExpect, because the operator counts on more. A
+// non-voter counts too: it is about to vote, as in every replacement of a node.
 func (r *reconciler) checkBootstrapExpect() {
 	expect := r.self.BootstrapExpect
 	voters := len(r.self.voters())
-	if voters < expect && r.self.leading() {
+	if len(r.self.servers()) < expect && r.self.leading() {
 		r.self.logLimited(slog.LevelWarn,
 			"the cluster has fewer voters than --bootstrap-expect: start the missing nodes on empty data directories, or lower the flag",
 			"bootstrap_expect", expect, "voters", voters)

@@ -155,10 +155,13 @@ func TestLeaderWarnsWhileThereAreFewerVotersThanExpected(t *testing.T) {
 		s.restart(a)
 		s.waitFor("two warnings", func() bool { return a.log.Count(warning) == 2 })
 
-		b := s.newNode(a)
+		b := s.newNode()
 		s.start(b)
-		s.waitCluster(a, b)
+		s.must(errOf(a.Add(s.Context(), b.listen)))
+		b.store.rejects.Store(true) // it stays a non-voter
+		s.commit(a)
 		time.Sleep(2 * logInterval)
+		equal(s, "the new node votes", a.describe(b).Voter, false)
 		equal(s, "warnings", a.log.Count(warning), 2)
 	})
 }
