@@ -45,7 +45,8 @@ type stateMachine struct {
 	lastClock  clockReading // the state's clock, and when this node applied the entry that set it
 	incomplete bool         // entries were skipped because the node closed before they were fsynced
 
-	tokensAhead bool // the tokens were far ahead of the clock after the last entry
+	tokensAhead       bool // the tokens were far ahead of the clock after the last entry
+	warnedOfShortIdle bool // once is enough: a state that stays about half full would repeat the warning all day
 
 	view       atomic.Pointer[stateView] // never nil
 	logBytes   atomic.Int64              // applied since the last snapshot
@@ -158,6 +159,11 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	}
 	m.publish()
 	m.checkTokenLead()
+	if result.ShortIdle && !m.warnedOfShortIdle {
+		m.warnedOfShortIdle = true
+		m.logger.Warn("semaphores take half of --max-memory or --max-semaphores, so those that an acquire creates now get a short idle time; "+
+			"give names that are used only once a template with idle, or raise the limit", "idle", fsm.CrowdedIdle)
+	}
 
 	m.replier.entryApplied(l.Term, result, m.state)
 	m.followers.Publish(result)

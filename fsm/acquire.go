@@ -1,6 +1,14 @@
 package fsm
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// CrowdedIdle replaces a longer Limits.DefaultIdle for new semaphores while the state is crowded (see State.crowded).
+// An application that locks a new name for each order would otherwise fill the state with unused semaphores.
+const CrowdedIdle = 2 * time.Minute
 
 // errOtherGroup does not name the group, which may belong to another tenant.
 var errOtherGroup = semaphore.Errorf(semaphore.CodeConflict, "this holder is in another group; use the same GROUP or a new HOLDER")
@@ -87,6 +95,10 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 	if s.limits.DefaultIdle > 0 {
 		settings.Idle = semaphore.Some(min(s.limits.DefaultIdle, semaphore.MaxDuration))
 	}
+	shortIdle := s.crowded() && s.limits.DefaultIdle > CrowdedIdle && !template.Settings.Idle.Set
+	if shortIdle {
+		settings.Idle = semaphore.Some(CrowdedIdle)
+	}
 	settings = settings.With(template.Settings)
 
 	if err := checkAtMost(req.Permits, capacity, "capacity"); err != nil {
@@ -102,6 +114,9 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 	sem := s.add(req.Key, capacity, settings)
 	sem.rec.implicit = true
 	sem.rec.fromClients = !template.Capacity.Set
+	if shortIdle {
+		s.shortIdle = true
+	}
 	return sem, nil
 }
 

@@ -51,12 +51,14 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 	result.Events = s.events
 	result.Expired = s.expired
 	result.Changes = s.changes
+	result.ShortIdle = s.shortIdle
 	result.Wall = s.wall
 	result.Dropped = s.dropped
 	s.events = nil
 	s.dropped = nil
 	s.expired = nil
 	s.changes = nil
+	s.shortIdle = false
 	s.wanted = nil
 	return result, nil
 }

@@ -101,7 +101,7 @@ func (s *State) checkIntegrity() error {
 	stats := Stats{
 		Semaphores: s.stats.Semaphores, Holders: s.stats.Holders, InUse: s.stats.InUse,
 		Quarantined: s.stats.Quarantined, Waiters: s.stats.Waiters, Disconnected: s.stats.Disconnected,
-		Memory: s.stats.Memory,
+		Memory: s.stats.Memory, SemaphoreMemory: s.stats.SemaphoreMemory,
 	}
 	switch {
 	case err != nil:
@@ -149,6 +149,7 @@ func (s *State) checkAbsentees() error {
 func (t *Stats) add(sem *semState) {
 	t.Semaphores++
 	t.Memory += sem.memory
+	t.SemaphoreMemory += sem.ownSize()
 	t.Holders += int64(sem.grants.len())
 	t.InUse += sem.inUse
 	t.Quarantined += sem.quarantined

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -21,6 +22,89 @@ func TestIdleImplicitSemaphoreIsRemoved(t *testing.T) {
 	n.at(130)
 	if n.s.Stats().Semaphores != 0 {
 		t.Error("not removed after IDLE")
+	}
+}
+
+// lock returns an Acquire that creates a semaphore.
+func lock(key string) semaphore.Acquire {
+	return semaphore.Acquire{Key: key, Holder: "a", Permits: 1, Create: true, Capacity: 1}
+}
+
+func TestLocksWithNewNamesNeverFillTheState(t *testing.T) {
+	for name, c := range map[string]struct {
+		maxMemory     int64
+		maxSemaphores int
+		group         string
+		template      *semaphore.Template
+	}{
+		"memory":     {maxMemory: 64 << 10, maxSemaphores: 1000},
+		"semaphores": {maxSemaphores: 50},
+		"group":      {maxMemory: 128 << 10, maxSemaphores: 1000, group: "acme"},
+		"rate": {maxMemory: 128 << 10, maxSemaphores: 1000,
+			template: &semaphore.Template{Settings: semaphore.Settings{Rate: semaphore.NewRate(1, time.Second, 0)}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			n.limits.MaxMemory = c.maxMemory
+			n.limits.MaxSemaphores = c.maxSemaphores
+			n.grant(n.at(0, lock("nightly")))
+
+			const orders, interval = 300, 10_000
+			for i := range int64(orders) {
+				q := lock(fmt.Sprint("order:", i))
+				q.Group = c.group
+				q.Template = c.template
+				n.grant(n.at(i*interval, q))
+				wantNumber(t, n.at(i*interval, semaphore.Release{Key: q.Key, Holder: q.Holder}), 1)
+			}
+			if idle := n.info(orders*interval, "nightly").Settings.Idle.Value; idle != n.limits.DefaultIdle {
+				t.Errorf("an older semaphore has IDLE %v, want the default", idle)
+			}
+		})
+	}
+}
+
+func TestOnlyTheDefaultIdleIsShortenedFromHalfOfALimit(t *testing.T) {
+	n := newNode(t)
+	n.limits.MaxSemaphores = 10
+	want := func(q semaphore.Request, idle time.Duration) {
+		t.Helper()
+		n.one(n.at(0, q))
+		if got := n.info(0, q.Semaphore()).Settings.Idle.Value; got != idle {
+			t.Errorf("%s: got IDLE %v, want %v", q.Semaphore(), got, idle)
+		}
+	}
+	withIdle := func(key string, idle time.Duration) semaphore.Acquire {
+		q := lock(key)
+		q.Template = &semaphore.Template{Settings: semaphore.Settings{Idle: semaphore.Some(idle)}}
+		return q
+	}
+
+	for i := range 5 {
+		want(lock(fmt.Sprint(i)), 24*time.Hour)
+	}
+	want(lock("crowded"), CrowdedIdle)
+	want(semaphore.Resize{Key: "crowded", Capacity: semaphore.SomeInt(2)}, 0)
+	want(semaphore.Create{Key: "created", Capacity: 1}, 0)
+	want(withIdle("template", time.Hour), time.Hour)
+	want(withIdle("permanent", 0), 0)
+	n.limits.DefaultIdle = time.Second
+	want(lock("shorter default"), time.Second)
+
+	n.limits = semaphore.DefaultLimits()
+	want(lock("higher limit"), 24*time.Hour)
+}
+
+func TestHoldersDoNotShortenTheDefaultIdle(t *testing.T) {
+	n := newNode(t)
+	n.limits.MaxMemory = 64 << 10
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1000})
+	for i := 0; n.s.Stats().Memory < n.limits.MaxMemory*3/4; i++ {
+		n.grant(n.at(0, acquire(fmt.Sprint(i), 1, 0, 0)))
+	}
+	n.grant(n.at(0, lock("nightly")))
+	if idle := n.info(0, "nightly").Settings.Idle.Value; idle != n.limits.DefaultIdle {
+		t.Errorf("got IDLE %v, want the default", idle)
 	}
 }
 

@@ -30,6 +30,14 @@ const (
 
 func sizeOfSemaphore(name string) int64 { return semaphoreBytes + int64(len(name)) }
 
+// ownSize returns the size of sem without its grants, waiters, quarantine and named groups.
+func (sem *semState) ownSize() int64 {
+	if sem.rec.scheduler == nil {
+		return sizeOfSemaphore(sem.rec.name)
+	}
+	return sizeOfSemaphore(sem.rec.name) + schedulerBytes
+}
+
 func sizeOfGroup(name string) int64 {
 	if name == "" {
 		return 0
@@ -133,6 +141,21 @@ func growthForWait(sem *semState, req *semaphore.Acquire) int64 {
 func (s *State) countMemory(sem *semState, delta int64) {
 	sem.memory += delta
 	s.stats.Memory += delta
+}
+
+// countOwnMemory is countMemory for a part of sem.ownSize.
+func (s *State) countOwnMemory(sem *semState, delta int64) {
+	s.countMemory(sem, delta)
+	s.stats.SemaphoreMemory += delta
+}
+
+// crowded reports whether the semaphores themselves take half of the quota or of Limits.MaxSemaphores. Holders and
+// waiters do not count, so that a long queue does not shorten the life of other semaphores.
+func (s *State) crowded() bool {
+	if s.limits.MaxMemory > 0 && 2*s.stats.SemaphoreMemory >= s.limits.MaxMemory {
+		return true
+	}
+	return 2*s.stats.Semaphores >= int64(s.limits.MaxSemaphores)
 }
 
 // hasRoom reports whether the state may grow by that many bytes. A change that adds nothing is always allowed, even if

@@ -214,7 +214,7 @@ func (in *snapshotReader) readSemaphore() error {
 		sc.defaults = policyOf(h.settings).defaults
 		sc.ranking.storedRanking = h.scheduler.ranking
 		sem.rec.scheduler = sc
-		in.state.countMemory(sem, schedulerBytes)
+		in.state.countOwnMemory(sem, schedulerBytes)
 	}
 	if err := in.readItems(sem, h); err != nil {
 		return fmt.Errorf("semaphore %q: %w", h.name, err)

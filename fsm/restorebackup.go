@@ -214,6 +214,7 @@ func (t *Stats) takeGauges(from Stats) {
 	t.Waiters = from.Waiters
 	t.Disconnected = from.Disconnected
 	t.Memory = from.Memory
+	t.SemaphoreMemory = from.SemaphoreMemory
 }
 
 // restoreItem adds an item of a backup. A checksum does not prove that a server wrote the item, so restoreItem checks

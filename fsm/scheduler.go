@@ -70,7 +70,7 @@ func (s *State) mutableScheduler(sem *semState) *scheduler {
 
 	// Everything that the plain semaphore has belongs to the group "".
 	rec.scheduler = newScheduler()
-	s.countMemory(sem, schedulerBytes)
+	s.countOwnMemory(sem, schedulerBytes)
 	s.updateGroup(sem, "", func(g *group) {
 		g.held = sem.taken()
 		g.absent = s.absent.count(rec.name)

@@ -215,6 +215,8 @@ type Stats struct {
 	Waiters      int64 `msg:"-"`
 	Disconnected int64 `msg:"-"` // waiters whose node was lost
 	Memory       int64 `msg:"-"` // bytes that count toward Limits.MaxMemory; see memory.go
+	// SemaphoreMemory is the part of Memory that the semaphores themselves take. See semState.ownSize.
+	SemaphoreMemory int64 `msg:"-"`
 
 	// Counters.
 	Granted  int64 `msg:"1"` // grants made

@@ -50,6 +50,7 @@ type State struct {
 	expired     []semaphore.Expiry        // for Result.Expired
 	changes     []semaphore.Change        // for Result.Changes
 	dropped     []*DroppedQueue           // for Result.Dropped
+	shortIdle   bool                      // for Result.ShortIdle
 	limits      semaphore.Limits          // the limits that the current batch carries
 	wantReplies bool                      // whether the caller of Apply wants the replies to the current batch
 	ticket      semaphore.Ticket          // identifies the current request
@@ -129,7 +130,7 @@ func (s *State) insert(rec *record) *semState {
 	s.byName.set(rec.name, sem)
 	s.records.Set(rec.id, rec)
 	s.stats.Semaphores++
-	s.countMemory(sem, sizeOfSemaphore(rec.name))
+	s.countOwnMemory(sem, sizeOfSemaphore(rec.name))
 	return sem
 }
 
@@ -152,6 +153,7 @@ func (s *State) remove(sem *semState) {
 	s.stats.InUse -= sem.inUse
 	s.stats.Quarantined -= sem.quarantined
 	s.stats.Memory -= sem.memory
+	s.stats.SemaphoreMemory -= sem.ownSize()
 }
 
 // schedule updates sem in the deadline heap. Call it after any change that can move a deadline of sem.

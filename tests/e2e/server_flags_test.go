@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
@@ -22,10 +23,31 @@ func TestMaxLeaseOfADayOrMoreAllowsPersist(t *testing.T) {
 	}
 }
 
+func TestServerShortensTheIdleTimeOfNewLocksAndWarnsOnce(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t, "--max-memory", "64KiB")
+	c := n.Dial()
+	for i := range 60 {
+		name := fmt.Sprint("order:", i)
+		c.Acquire(name, "CAPACITY", 1, "HOLDER", "a")
+		c.MustDo("SEM.RELEASE", name, "a")
+	}
+	for name, want := range map[string]time.Duration{"order:0": 24 * time.Hour, "order:59": 2 * time.Minute} {
+		if got := c.Info(name)["idle_ms"]; got != want.Milliseconds() {
+			t.Errorf("%s: got idle_ms %d, want %v", name, got, want)
+		}
+	}
+
+	n.Stop()
+	if got := strings.Count(n.Log(), "a template with idle"); got != 1 {
+		t.Errorf("got %d warnings, want 1", got)
+	}
+}
+
 func TestServerEnforcesItsLimits(t *testing.T) {
 	t.Parallel()
 	n := testserver.Start(t, "--max-waiters", "1", "--max-semaphores", "2", "--max-wait", "50s", "--max-lease", "40s",
-		"--default-lease", "7s", "--default-idle", "1h", "--max-clients", "4", "--config", tempFile(t, "semaphores: [{match: 'api:*', capacity: 2}]"))
+		"--default-lease", "7s", "--default-idle", "1m", "--max-clients", "4", "--config", tempFile(t, "semaphores: [{match: 'api:*', capacity: 2}]"))
 	a, b, c := n.Dial(), n.Dial(), n.Dial()
 	a.Want("OK", "SEM.CREATE", "pool", 1)
 
@@ -55,8 +77,8 @@ func TestServerEnforcesItsLimits(t *testing.T) {
 	}
 
 	a.Acquire("api:x", "HOLDER", "a")
-	if i := a.Info("api:x"); i["capacity"] != 2 || i["idle_ms"] != 3600000 {
-		t.Errorf("semaphore by rule: got %v, want capacity 2 and idle 3600000", i)
+	if i := a.Info("api:x"); i["capacity"] != 2 || i["idle_ms"] != 60000 {
+		t.Errorf("semaphore by rule: got %v, want capacity 2 and idle 60000", i)
 	}
 	refuse("NOSEM", "SEM.ACQUIRE", "other")
 	refuse("ERR", "SEM.CREATE", "third", 1)
