@@ -141,6 +141,20 @@ func TestServerRecordExpiresWithAnUnchangedTombstone(t *testing.T) {
 	}
 }
 
+func TestTombstoneLastsUntilAnHourAfterItsTokens(t *testing.T) {
+	for _, setBack := range []time.Duration{0, 5 * time.Hour} {
+		a, _ := setup(t, 1)
+		a.grant(acquire("x"))
+		a.advance(-setBack)
+		a.want("1", semaphore.Delete{Force: true})
+
+		ttl := time.Duration(a.raw("PTTL", "k:meta").(int64)) * time.Millisecond
+		if want := setBack + time.Hour; ttl.Round(10*time.Minute) != want {
+			t.Errorf("with the clock set back by %v: the tombstone expires in %v, want %v", setBack, ttl, want)
+		}
+	}
+}
+
 // A full Redis can evict a key that has an expiry.
 func TestTombstoneWithTokensAheadOfTheClockHasNoExpiry(t *testing.T) {
 	a, _ := setup(t, 0)

@@ -128,7 +128,8 @@ fill(values, TRANSIENT, 0)
 local IS_TRANSIENT = {}
 fill(IS_TRANSIENT, TRANSIENT, true)
 
-Sem.TOMBSTONE_TTL_MS = 7 * 24 * 3600 * 1000
+-- TOMBSTONE_TTL_MS is short, because an application that locks a new name for each order leaves a tombstone for each.
+Sem.TOMBSTONE_TTL_MS = 3600 * 1000
 
 -- STATE_FIELD ends in the number of the format. Increase it when a private key changes incompatibly, which includes a
 -- new dense field.
@@ -271,7 +272,9 @@ local function store_tombstone(state)
   -- the tombstone gets none if MINTOKEN has put the tokens ahead.
   local tokens_are_ahead = Sem.tokens_raised == 1 and Sem.last_token > Call.now_us
   if not tokens_are_ahead then
-    Keys.write('PEXPIRE', Keys.meta, Sem.TOMBSTONE_TTL_MS)
+    -- If the clock has gone back, the tombstone must last until it has passed the tokens again.
+    local lead_ms = math.ceil(math.max(0, Sem.last_token - Call.now_us) / 1000)
+    Keys.write('PEXPIRE', Keys.meta, lead_ms + Sem.TOMBSTONE_TTL_MS)
   end
 end
 
