@@ -1,6 +1,7 @@
 package redisbackend
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	metrics "github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -183,6 +185,51 @@ func TestReconcilerVisitsEveryPageAndCountsItsWork(t *testing.T) {
 	one(e, semaphore.Create{Key: "idle", Settings: semaphore.Settings{Idle: semaphore.Some(time.Millisecond)}})
 	for _, counter := range []prometheus.Counter{m.granted, m.expired, m.removed, m.reconciled} {
 		testutil.Until(t, counter.Desc().String(), func() bool { return metrics.ToFloat64(counter) == 1 })
+	}
+}
+
+// afterEachPipeline is a hook of a Redis client.
+type afterEachPipeline func()
+
+func (afterEachPipeline) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (afterEachPipeline) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (f afterEachPipeline) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, commands []redis.Cmder) error {
+		defer f()
+		return next(ctx, commands)
+	}
+}
+
+func TestReconcilerPassEndsWhileNewNamesKeepComing(t *testing.T) {
+	t.Parallel()
+	r, m := redisd.Run(t), NewMetrics(nil)
+	e := open(t, r.URL(), func(c *Config) { c.ReconcileEvery, c.Metrics = time.Hour, m })
+	created := 0
+	createIdle := func(count int) {
+		for range count {
+			one(e, semaphore.Create{Key: fmt.Sprint(created), Settings: semaphore.Settings{Idle: semaphore.Some(time.Millisecond)}})
+			created++
+		}
+	}
+	const existing = probeBatch + 1
+	createIdle(existing)
+
+	client := redis.NewClient(&redis.Options{Addr: r.Addr})
+	defer client.Close()
+	if err := client.Ping(t.Context()).Err(); err != nil { // its handshake is a pipeline too
+		t.Fatal(err)
+	}
+	client.AddHook(afterEachPipeline(func() {
+		if created < 4*probeBatch { // or this test would not end either
+			createIdle(probeBatch / 2)
+		}
+	}))
+	if err := newReconciler(e.workers.env, client, e.workers).pass(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := metrics.ToFloat64(m.removed); got != existing {
+		t.Errorf("the pass has deleted %v semaphores, want the %d that existed when it began", got, existing)
 	}
 }
 

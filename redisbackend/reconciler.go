@@ -80,9 +80,14 @@ func (r *reconciler) pass(ctx context.Context) error {
 		return nil
 	}
 
-	names := registry{client: r.client, keys: r.env.layout.Registries()}
+	names := registry{client: r.client, keys: r.env.layout.Registries(), maxScores: map[string]float64{}}
 	var cursor uint64
 	for {
+		// New names wait for the next pass. If they came as fast as it probes, this one would never end, and nothing
+		// would return to the semaphores that were not idle yet.
+		if err := names.endAtNewest(ctx, cursor); err != nil {
+			return err
+		}
 		page, err := names.page(ctx, cursor, probeBatch)
 		if err != nil {
 			return err

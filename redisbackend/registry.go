@@ -22,6 +22,9 @@ const (
 type registry struct {
 	client redis.UniversalClient
 	keys   []string
+	// maxScores has the highest score that page returns, for the keys that endAtNewest has limited. It may be nil
+	// if that method is not used.
+	maxScores map[string]float64
 }
 
 // scan answers SEM.SCAN. It retries until the deadline while Redis is unavailable.
@@ -42,6 +45,23 @@ func (r registry) scan(ctx context.Context, s semaphore.Scan, deadline time.Time
 	}
 }
 
+// endAtNewest makes page ignore the names that are added to the cursor's key from now on. Only the first call for a
+// key has an effect.
+func (r registry) endAtNewest(ctx context.Context, cursor uint64) error {
+	key := r.keys[cursor>>scoreBits]
+	if _, limited := r.maxScores[key]; limited {
+		return nil
+	}
+	newest, err := r.client.ZRangeWithScores(ctx, key, -1, -1).Result()
+	if err != nil {
+		return fmt.Errorf("read registry: %w", conn.Classify(err))
+	}
+	if len(newest) > 0 {
+		r.maxScores[key] = newest[0].Score
+	}
+	return nil
+}
+
 // page returns up to count names. As with SCAN, a page can be empty although more follow.
 func (r registry) page(ctx context.Context, cursor uint64, count int) (*semaphore.KeyPage, error) {
 	first := int(cursor >> scoreBits)
@@ -51,11 +71,15 @@ func (r registry) page(ctx context.Context, cursor uint64, count int) (*semaphor
 	pipe := r.client.Pipeline()
 	var reads []*redis.ZSliceCmd
 	for i := first; i < end; i++ {
+		var maxScore any = "inf"
+		if score, limited := r.maxScores[r.keys[i]]; limited {
+			maxScore = score
+		}
 		reads = append(reads, pipe.ZRangeArgsWithScores(ctx, redis.ZRangeArgs{
 			Key:     r.keys[i],
 			ByScore: true,
 			Start:   minScore,
-			Stop:    "inf",
+			Stop:    maxScore,
 			Count:   int64(count + 1), // the extra name is where the next page starts
 		}))
 		minScore = 0 // the cursor's score concerns only its own key
