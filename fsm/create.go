@@ -64,7 +64,8 @@ func (s *State) checkSemaphoreLimit() *semaphore.Error {
 	if s.byName.len() < s.limits.MaxSemaphores {
 		return nil
 	}
-	return semaphore.Errorf(semaphore.CodeInvalid, "there are %d semaphores, and --max-semaphores is %d", s.byName.len(), s.limits.MaxSemaphores)
+	return semaphore.Errorf(semaphore.CodeInvalid,
+		"there are %d semaphores, and --max-semaphores is %d; a template with idle deletes unused ones sooner", s.byName.len(), s.limits.MaxSemaphores)
 }
 
 // checkMatches returns a conflict unless the semaphore is as req describes it.

@@ -121,7 +121,7 @@ func TestSemctlApplyThatStopsHalfwayPrintsWhatItHasChanged(t *testing.T) {
 	const file = "semaphores:\n- {name: b, capacity: 1}\n- {name: jobs, capacity: 5}"
 
 	applyFile(t, s.Addr, file).wantExit(1).awaitOutput(`\Aupdate jobs\n  capacity: 1 -> 5\n` +
-		`semctl: stdin: line 2: semaphore "b": ERR .*--max-semaphores is 1; only the printed changes were made; fix the cause and apply`)
+		`semctl: stdin: line 2: semaphore "b": ERR .*--max-semaphores is 1; .*; only the printed changes were made; fix the cause and apply`)
 }
 
 func TestSemctlResizeGlobUnderLoad(t *testing.T) {

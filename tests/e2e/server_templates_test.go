@@ -11,6 +11,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
@@ -104,6 +105,32 @@ func wantTemplateWithoutTheLibrary(t *testing.T, n *testserver.Node) {
 		noError(t, response.Body.Close())
 	}
 	noError(t, raw.CheckUsage("llm-http", 1, 4, 0))
+}
+
+func TestServerTemplateWithIdleMakesRoomForNewLocks(t *testing.T) {
+	t.Parallel()
+	config := "--config=" + tempFile(t, "semaphores: [{match: 'order:*', idle: 100ms}]")
+	for mode, n := range map[string]*testserver.Node{
+		"cluster": testserver.Start(t, config, "--max-semaphores=2"),
+		"redis":   testserver.StartRedisMode(t, redisd.Run(t).URL(), config, "--max-semaphores=2", "--reconcile-every=100ms"),
+	} {
+		c := n.Dial()
+		for i := range 3 {
+			names := []string{fmt.Sprint("order:a", i), fmt.Sprint("order:b", i)}
+			for _, name := range names {
+				testutil.Until(t, mode+" mode has room for "+name, func() bool {
+					reply := c.MustDo("SEM.ACQUIRE", name, "CAPACITY", 1, "HOLDER", "a")
+					return !resptest.IsError(reply, "ERR")
+				})
+			}
+			if got := fmt.Sprint(c.MustDo("SEM.ACQUIRE", "order:c", "CAPACITY", 1)); !strings.Contains(got, "a template with idle") {
+				t.Errorf("%s mode at --max-semaphores: got %s, want an error that names the cure", mode, got)
+			}
+			for _, name := range names {
+				c.MustDo("SEM.RELEASE", name, "a")
+			}
+		}
+	}
 }
 
 func TestServerTakesNoCapacityFromAUserWhoMayNotCreate(t *testing.T) {

@@ -15,7 +15,7 @@ local Errors = {
 
   -- The others are arguments for string.format.
   CAPACITY_LIMIT = 'ERR the capacity must be 0 to %d in Redis mode, not %d',
-  SEMAPHORE_LIMIT = 'ERR there are %d semaphores, and --max-semaphores is %d',
+  SEMAPHORE_LIMIT = 'ERR there are %d semaphores, and --max-semaphores is %d; a template with idle deletes unused ones sooner',
   DEFAULT_LEASE_TOO_LONG = 'ERR LEASE %d would exceed MAXLEASE %d',
   LEASE_TOO_LONG = "ERR LEASE %d exceeds this semaphore's MAXLEASE of %d ms",
   PERSIST_FORBIDDEN = 'ERR PERSIST is not allowed on this semaphore: its %s is %d ms',
