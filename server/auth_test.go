@@ -1,6 +1,7 @@
 package server
 
 import (
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -84,6 +85,120 @@ func TestOnlyWrongPasswordsAreDelayed(t *testing.T) {
 
 		if got, want := time.Since(began), 9*session.WrongPasswordDelay; got != want {
 			t.Errorf("9 wrong passwords and a right one took %v, want %v", got, want)
+		}
+	}, withPassword)
+}
+
+const noAuth = "-NOAUTH Authentication required.\r\n"
+
+func TestCommandsBeforeLoginAreDelayedAfterTheFirstTen(t *testing.T) {
+	for input, reply := range map[string]string{
+		"x\n":          noAuth,
+		"RESET\n":      "+RESET\r\n",
+		"HELLO 4\n":    "-NOPROTO unsupported protocol version\r\n",
+		"AUTH a b c\n": "-ERR syntax error\r\n",
+		"\n":           "",
+		"*0\r\n":       "",
+		"*-1\r\n":      "",
+	} {
+		inBubble(t, func(t *testing.T, r *testServer) {
+			began := time.Now()
+			c := r.pipe(t)
+			go io.WriteString(c, strings.Repeat(input, 14)+"AUTH sesame\n"+strings.Repeat("PING\n", 20))
+
+			c.want(strings.Repeat(reply, 10))
+			if got := time.Since(began); got != 0 {
+				t.Errorf("%q: the first ten took %v, want no delay", input, got)
+			}
+			c.want(strings.Repeat(reply, 4) + "+OK\r\n" + strings.Repeat("+PONG\r\n", 20))
+			if got, want := time.Since(began), 5*session.WrongPasswordDelay; got != want {
+				t.Errorf("%q: four more and the login took %v, want %v", input, got, want)
+			}
+		}, withPassword)
+	}
+}
+
+// The test counts the server's work, because the time of a renewal would depend on the machine.
+func TestFloodWithoutALoginCausesLittleWork(t *testing.T) {
+	const strangers = 40
+	r := start(t, withPassword)
+	holder := r.login(t, "default")
+	holder.send("SEM.CREATE k 1").want("+OK\r\n")
+	holder.send("SEM.ACQUIRE k HOLDER a").want(grantOf("a", 1))
+
+	began := time.Now()
+	for range strangers {
+		c := r.dial(t).noTimeout()
+		go io.Copy(io.Discard, c)
+		go io.WriteString(c, strings.Repeat("x\n", 100_000))
+	}
+	testutil.Until(t, "the flood is past its free commands", func() bool {
+		holder.send("SEM.RENEW k a LEASE 30000").want(":30000\r\n")
+		return r.metric(t, "errors_total NOAUTH") > 2*strangers*freeCommands
+	})
+
+	got := int(r.metric(t, "errors_total NOAUTH"))
+	limit := strangers * (freeCommands + int(time.Since(began)/session.WrongPasswordDelay))
+	if got > limit {
+		t.Errorf("the server has answered %d commands, want at most %d", got, limit)
+	}
+}
+
+func TestWrongPasswordWaitsOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		began := time.Now()
+		c := r.pipe(t)
+		for range 20 {
+			c.send("AUTH guess").want(wrongPass)
+		}
+		if got, want := time.Since(began), 20*session.WrongPasswordDelay; got != want {
+			t.Errorf("20 wrong passwords took %v, want %v", got, want)
+		}
+	}, withPassword)
+}
+
+// A pool may reset a connection and log in again each time that it lends it.
+func TestEachLoginHasItsOwnFreeCommands(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		began := time.Now()
+		c := r.pipe(t)
+		for range 20 {
+			for range 9 {
+				c.send("PING").want(noAuth)
+			}
+			c.send("AUTH sesame").want("+OK\r\n")
+			c.send("RESET").want("+RESET\r\n")
+		}
+		if got := time.Since(began); got != 0 {
+			t.Errorf("took %v, want no delay", got)
+		}
+	}, withPassword)
+}
+
+func TestNothingIsDelayedWithoutAPassword(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		began := time.Now()
+		c := r.pipe(t)
+		for range 20 {
+			c.raw("\nRESET\n").want("+RESET\r\n")
+		}
+		if got := time.Since(began); got != 0 {
+			t.Errorf("took %v, want no delay", got)
+		}
+	})
+}
+
+func TestDelayedPipelineEndsWithTheTimeToLogIn(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		began := time.Now()
+		c := r.pipe(t).noTimeout()
+		go io.WriteString(c, strings.Repeat("x\n", 4000)+"AUTH sesame\nQUIT\n")
+
+		if strings.Contains(c.readToEOF(), "+OK") {
+			t.Error("the client has logged in")
+		}
+		if got, want := time.Since(began), r.cfg.HandshakeTimeout+session.WrongPasswordDelay; got != want {
+			t.Errorf("closed after %v, want %v", got, want)
 		}
 	}, withPassword)
 }

@@ -35,6 +35,9 @@ type conn struct {
 	reserved int          // bytes that the buffer limiter has granted until the next flush
 	channels []string     // the channels that the client has subscribed to
 
+	// commandsBeforeLogin counts the commands that the client has sent without being logged in. Only a login restarts it.
+	commandsBeforeLogin int
+
 	// batch holds the pipelined requests that the backend has not seen yet.
 	//
 	// Invariant: the batch is executed before any later command writes a reply, so replies keep the order of
@@ -103,7 +106,7 @@ func (c *conn) serve() {
 // execBuffered executes every complete command in the read buffer, including those that extendBatch adds to it.
 func (c *conn) execBuffered() {
 	for !c.closing && c.stream.CanWrite() {
-		args, err := c.stream.Next(c.session.LoggedIn())
+		args, err := c.nextCommand(c.session.LoggedIn())
 		if err != nil {
 			// The input cannot be parsed any further. The commands before the error still get their replies.
 			c.execBatch()
@@ -116,6 +119,9 @@ func (c *conn) execBuffered() {
 				continue
 			}
 			break
+		}
+		if len(args) == 0 {
+			continue
 		}
 
 		c.dispatch(args)

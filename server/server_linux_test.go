@@ -2,6 +2,7 @@ package server
 
 import (
 	"io"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -21,6 +22,16 @@ func TestShutdownWithUnreadInputSendsNoReset(t *testing.T) {
 	}
 	if got, err := io.ReadAll(c); string(got) != "+OK\r\n" || err != nil {
 		t.Errorf("got %q and error %v, want OK and a clean close", got, err)
+	}
+}
+
+// Blank lines get no reply, so no failed write tells the server that the client has gone.
+func TestDelayedPipelineEndsWithItsClient(t *testing.T) {
+	r := start(t, withPassword, func(c *Config) { c.HandshakeTimeout = 0 })
+	c := r.dial(t).raw(strings.Repeat("\n", 8000) + "PING\n")
+	c.CloseWrite(t)
+	if got := c.readToEOF(); got != "" {
+		t.Errorf("got %q, want no reply", got)
 	}
 }
 

@@ -88,12 +88,16 @@ func (s *Server) rejectTLS(c *conn, reason error) {
 // rejectPlaintext answers every command with errTLSRequired. One error would not be enough, because some client
 // libraries ignore the replies to their first commands.
 func (c *conn) rejectPlaintext() {
-	for !c.closing && c.stream.CanWrite() {
-		args, parseErr := c.stream.Next(false)
+	deadline := c.created.Add(plaintextTimeout)
+	for !c.closing && c.stream.CanWrite() && time.Now().Before(deadline) {
+		args, parseErr := c.nextCommand(false)
 		if args == nil && parseErr == nil {
-			if err := c.readUntil(c.created.Add(plaintextTimeout)); err != nil {
+			if err := c.readUntil(deadline); err != nil {
 				return
 			}
+			continue
+		}
+		if len(args) == 0 && parseErr == nil {
 			continue
 		}
 

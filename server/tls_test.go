@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/socket"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
@@ -105,6 +106,21 @@ func TestPlaintextClientTimesOut(t *testing.T) {
 			t.Errorf("closed after %v, want %v", took, plaintextTimeout)
 		}
 	}, func(c *Config) { c.HandshakeTimeout = 0 })
+}
+
+func TestPlaintextClientIsDelayedLikeOneWithoutALogin(t *testing.T) {
+	serverConfig, _ := tlsConfigs(t)
+	inBubble(t, func(t *testing.T, r *testServer) {
+		clientEnd, serverEnd := net.Pipe()
+		go r.admit(socket.New(serverEnd, tlsPort(serverConfig))).serve()
+		go clientEnd.Write([]byte(strings.Repeat("x\n\n", 1000)))
+
+		// The blank lines count as commands, but get no reply.
+		commands := freeCommands + int(plaintextTimeout/session.WrongPasswordDelay)
+		if got := strings.Count(newClient(t, clientEnd).noTimeout().readToEOF(), "-DENIED"); got != commands/2 {
+			t.Errorf("got %d replies, want %d", got, commands/2)
+		}
+	})
 }
 
 func TestShutdownDuringHandshakes(t *testing.T) {

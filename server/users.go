@@ -1,26 +1,74 @@
 package server
 
 import (
+	"time"
+
 	"github.com/semserver/semserver/internal/filewatch"
 	"github.com/semserver/semserver/internal/session"
 )
+
+// freeCommands is how many commands a client may send at full speed before it logs in. Each further one waits as a wrong
+// password does, even if it succeeds. Otherwise a few hundred connections without a password could keep every CPU busy,
+// and delay renewals until the leases expire.
+const freeCommands = 10
 
 // OpenUsers loads an ACL file for [session.Config.Users]. [Server.WatchUsers] and ACL LOAD reload it.
 func OpenUsers(path string) (*session.Users, error) {
 	return session.OpenUsers(path, newCommandTable())
 }
 
+// nextCommand is [stream.Stream.Next], but it slows down a client that has used up its freeCommands. It returns nil if it
+// closes the connection instead.
+func (c *conn) nextCommand(loggedIn bool) ([][]byte, error) {
+	if loggedIn {
+		c.commandsBeforeLogin = 0
+		return c.stream.Next(true)
+	}
+
+	mustWait := c.commandsBeforeLogin >= freeCommands
+	if mustWait {
+		c.flush() // before Next, because it can invalidate the arguments
+	}
+	args, err := c.stream.Next(false)
+	if args == nil {
+		return nil, err
+	}
+	c.commandsBeforeLogin++
+	if !mustWait {
+		return args, nil
+	}
+
+	// The commands of one read can take minutes, so the time to log in cannot be left to the next read.
+	c.delayReply()
+	deadline := c.stream.Deadline()
+	if !deadline.IsZero() && time.Now().After(deadline) {
+		c.closing = true
+	}
+	if c.closing {
+		return nil, nil
+	}
+	return args, nil
+}
+
+// delayReply waits for session.WrongPasswordDelay. If the client has gone, it closes the connection instead, which a
+// pipeline would otherwise keep alive.
+func (c *conn) delayReply() {
+	if c.socket.PeerClosed() {
+		c.closing = true
+		return
+	}
+	c.session.DelayRetry()
+}
+
 // authenticate logs the client in. If it fails, the client keeps its current user.
 func (c *conn) authenticate(credentials session.Credentials) error {
 	login, err := c.session.Authenticate(credentials)
 	if err != nil {
-		// A pipeline of guesses must not keep the connection alive for a minute after its client has gone.
-		if c.socket.PeerClosed() {
-			c.closing = true
-			return err
+		hasWaited := c.commandsBeforeLogin > freeCommands // in nextCommand
+		if !hasWaited {
+			c.flush()
+			c.delayReply()
 		}
-		c.flush()
-		c.session.DelayRetry()
 		return err
 	}
 

@@ -84,6 +84,11 @@ func (r *reader) readCommand() ([][]byte, error) {
 				return args, err
 			}
 		}
+
+		// Before the login, the caller must see empty commands too, so that it can slow down a flood of them.
+		if r.argsLeft == 0 && r.unauthenticated {
+			return [][]byte{}, nil
+		}
 	}
 
 	for r.argsLeft > 0 {

@@ -64,7 +64,8 @@ func New(sock *socket.Conn, port *Port) *Stream {
 // arguments are valid until the next call that can read, which includes Gone. After an error, which is in Redis's
 // wording, the input cannot be parsed any further.
 //
-// A client that is not logged in has stricter limits, and must log in within Port.RequestTimeout.
+// A client that is not logged in has stricter limits, and must log in within Port.RequestTimeout. For such a client,
+// Next does not skip an empty command, such as a blank line, but returns an empty slice.
 func (s *Stream) Next(loggedIn bool) ([][]byte, error) {
 	// The time to log in starts only when the client loses its login. Otherwise it could stay forever by repeating RESET.
 	if !loggedIn && !s.in.unauthenticated {
@@ -90,8 +91,8 @@ func (s *Stream) HasInput() bool { return !s.in.empty() }
 // InLongPipeline reports whether small commands have filled the read buffer, so that more of them are probably waiting.
 func (s *Stream) InLongPipeline() bool { return s.in.full() && s.in.buffered() < BufferSize }
 
-// Deadline returns the time at which a silent client is to be disconnected, or zero for never. Call it when Next has
-// returned nil.
+// Deadline returns the time at which a silent client is to be disconnected, or zero for never. If the client is logged
+// in, call it only when Next has returned nil.
 func (s *Stream) Deadline() time.Time {
 	now := time.Now()
 
