@@ -18,6 +18,10 @@ import (
 // into 300 KiB of memory before any handler runs.
 const maxHeaderLines = 200
 
+// maxUnsentBytes limits the responses that wait in the kernel, where no other limit sees them. Anyone can request the
+// console's script many times over, and never read it.
+const maxUnsentBytes = 16 << 10
+
 var errTooManyLines = errors.New("the header has too many lines")
 
 // listener wraps each connection in a conn.
@@ -56,6 +60,8 @@ type conn struct {
 }
 
 func (s *Server) newConn(sock *socket.Conn) *conn {
+	sock.LimitUnsent(maxUnsentBytes)
+
 	return &conn{
 		Conn:    sock,
 		log:     s.cfg.Logger,

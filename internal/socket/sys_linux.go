@@ -90,6 +90,14 @@ func (s *syscalls) readNow(b []byte) (int, error) {
 	return s.n, nil
 }
 
+// limitUnsent ignores errors, because the connection works without the limit.
+func (s *syscalls) limitUnsent(bytes int) {
+	if s == nil {
+		return
+	}
+	s.raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
+}
+
 func setUserTimeout(fd uintptr) {
 	unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(userTimeout.Milliseconds()))
 }

@@ -13,4 +13,5 @@ type syscalls struct{}
 func newSyscalls(net.Conn) *syscalls          { return nil }
 func (*syscalls) peerClosed() bool            { return false }
 func (*syscalls) readNow([]byte) (int, error) { return 0, os.ErrDeadlineExceeded }
+func (*syscalls) limitUnsent(int)             {}
 func setUserTimeout(uintptr)                  {}
