@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -159,6 +160,14 @@ func (n *Node) ReloadCertificate() {
 	if n.network != nil {
 		n.network.ReloadCertificate()
 	}
+}
+
+// CertificateExpiry returns when peers will stop accepting this node's certificate, or zero without mutual TLS.
+func (n *Node) CertificateExpiry() time.Time {
+	if n.network == nil {
+		return time.Time{}
+	}
+	return n.network.CertificateExpiry()
 }
 
 // startRaft prepares the data directory, starts Raft, and connects it with the parts that depend on it.

@@ -97,7 +97,7 @@ func (a *app) open() error {
 	a.observers = newObservers(a.cfg, registry, a.ready)
 	a.wg.Go(func() { a.cfg.watchReadiness(ctx, a.ready) })
 	if cert := a.cfg.cert; cert != nil {
-		registry.MustRegister(expiryGauge(cert))
+		registry.MustRegister(expiryGauge("clients", func() time.Time { return cert.Current().Certificate.Leaf.NotAfter }))
 		a.wg.Go(func() { cert.Watch(ctx) })
 	}
 

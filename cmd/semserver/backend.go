@@ -44,6 +44,9 @@ func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.C
 		return fmt.Errorf("start node: %w", err)
 	}
 	a.backend = node
+	if !node.CertificateExpiry().IsZero() {
+		registry.MustRegister(expiryGauge("peers", node.CertificateExpiry))
+	}
 
 	serverConfig.Report = infoSection("Raft", node.Report)
 	serverConfig.UsedMemory = node.UsedMemory

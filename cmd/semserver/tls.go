@@ -45,8 +45,11 @@ func (c *config) tlsConfig() *tls.Config {
 	return cfg
 }
 
-func expiryGauge(cert *filewatch.Certificate) prometheus.Collector {
+// expiryGauge returns the series for the certificate with this purpose: "clients" or "peers".
+func expiryGauge(purpose string, expiry func() time.Time) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "semserver_tls_certificate_expiry_timestamp_seconds", Help: "Expiry of the --tls-cert certificate, in Unix time.",
-	}, func() float64 { return float64(cert.Current().Certificate.Leaf.NotAfter.Unix()) })
+		Name:        "semserver_tls_certificate_expiry_timestamp_seconds",
+		Help:        "Expiry of --tls-cert (clients), and of --peer-cert or its CA if that is earlier (peers), in Unix time.",
+		ConstLabels: prometheus.Labels{"purpose": purpose},
+	}, func() float64 { return float64(expiry().Unix()) })
 }

@@ -97,6 +97,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} takes more than 100 ms per commit; check disks and network."
 
+      # Open connections outlive a certificate, so a cluster whose certificates have expired works until it must reconnect.
+      - alert: SemserverCertificateExpiring
+        expr: (semserver_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 7
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} for {{ $labels.purpose }} expires in less than 7 days, or has expired."
+
       - alert: SemserverRedisLostWrites
         expr: sum by (job) (increase(semserver_redis_write_losses_total[15m])) > 0
         labels: {severity: critical}

@@ -175,6 +175,19 @@ tests:
           - exp_labels: {severity: critical, job: s}
             exp_annotations: {summary: "The Redis of s has lost acknowledged writes; semaphores may have exceeded their capacity."}
 
+  # The clock starts at 0, so 606600 is 7 days after the 30th minute.
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_tls_certificate_expiry_timestamp_seconds{job="s",instance="a",purpose="peers"}', values: 606600x60}
+      - {series: 'semserver_tls_certificate_expiry_timestamp_seconds{job="s",instance="a",purpose="clients"}', values: 9000000x60}
+    alert_rule_test:
+      - {alertname: SemserverCertificateExpiring, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverCertificateExpiring
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, instance: a, purpose: peers}
+            exp_annotations: {summary: "The certificate of a for peers expires in less than 7 days, or has expired."}
+
   - interval: 1m
     input_series:
       - {series: 'semserver_semaphore_scrape_omitted{job="s",instance="a"}', values: 0x29 5x30}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -39,6 +40,31 @@ func TestClusterFormsWithCertificates(t *testing.T) {
 	outsider := cluster.Add()
 	usePeerCertificate(t, outsider, theirs)
 	wantJoinRejected(t, cluster, outsider, "untrusted certificate")
+}
+
+func TestClusterNodeReportsTheExpiryOfBothCertificates(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.Config{}.NewCluster(t, 3)
+	peers := testutil.NewAuthority(t) // expires no later than the certificates that it signs
+	for _, n := range cluster.Nodes {
+		usePeerCertificate(t, n, peers)
+	}
+
+	n := cluster.Nodes[0]
+	expiry := time.Now().Add(30 * time.Minute)
+	forClients := testutil.NewAuthority(t).IssueAs(t, t.TempDir(), func(c *x509.Certificate) { c.NotAfter = expiry }, "127.0.0.1")
+	n.Flags = append(n.Flags, tlsFlags(forClients)...)
+	n.Flags = append(n.Flags, "--tls-listen", testserver.FreeAddr(t))
+	cluster.Start()
+
+	body, err := httpGet("http://" + n.HTTP + "/metrics")
+	noError(t, err)
+	for purpose, at := range map[string]time.Time{"clients": expiry, "peers": peers.Certificate.NotAfter} {
+		want := fmt.Sprintf("semserver_tls_certificate_expiry_timestamp_seconds{purpose=%q} %g\n", purpose, float64(at.Unix()))
+		if !strings.Contains(string(body), want) {
+			t.Errorf("the metrics do not contain %s", want)
+		}
+	}
 }
 
 // warnInterval is how often a node may repeat a warning about one address.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
 	"os"
 	"os/exec"
@@ -134,7 +135,14 @@ func findInDeploy(t *testing.T, file, pattern string) (found []string) {
 func TestMonitoringQueriesReturnData(t *testing.T) {
 	t.Parallel()
 	jobs := startBothModes(t)
-	prometheus := startPrometheus(t, jobs)
+
+	// Only a server with a certificate reports an expiry.
+	cert := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
+	withTLS := testserver.Start(t, append(tlsFlags(cert), "--tls-listen", testserver.FreeAddr(t))...)
+	scraped := maps.Clone(jobs)
+	scraped["tls"] = testserver.Nodes{withTLS}
+
+	prometheus := startPrometheus(t, scraped)
 	for job, nodes := range jobs {
 		c := nodes[0].Dial()
 		succeed(c, "SEM.ACQUIRE", "api", "CAPACITY", 1, "HOLDER", "first", "PERSIST")

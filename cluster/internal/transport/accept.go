@@ -41,6 +41,14 @@ func (n *Network) ReloadCertificate() {
 	}
 }
 
+// CertificateExpiry returns when peers will stop accepting this node's certificate, or zero without mutual TLS.
+func (n *Network) CertificateExpiry() time.Time {
+	if m, ok := n.creds.(*mutualTLS); ok {
+		return *m.expiry.Load()
+	}
+	return time.Time{}
+}
+
 func (n *Network) acceptLoop() {
 	pause := minAcceptPause
 	for n.ctx.Err() == nil {

@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/semserver/semserver/internal/filewatch"
 )
@@ -17,6 +20,9 @@ type mutualTLS struct {
 	*filewatch.Certificate
 	files Security
 	host  string // advertised host, which the certificate must name
+
+	// expiry is that of the last bundle that has passed check, which is the one in use.
+	expiry atomic.Pointer[time.Time]
 }
 
 func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error) {
@@ -34,35 +40,50 @@ func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error
 	return m, m.check(m.Current())
 }
 
-// check returns an error if peers with the same CA would reject this node's certificate.
+// check returns an error if peers with the same CA would reject this node's certificate. Otherwise it records when
+// they will.
 func (m *mutualTLS) check(bundle *filewatch.Bundle) error {
-	if err := verifyOwnCertificate(bundle, m.host); err != nil {
+	chains, err := verifyOwnCertificate(bundle, m.host)
+	if err != nil {
 		return fmt.Errorf("peers would not accept the certificate %s: %w", m.files.CertFile, err)
 	}
+	m.expiry.Store(new(expiryOf(chains)))
 	return nil
 }
 
+// expiryOf returns when the last of the chains expires. A chain expires with the first of its certificates, which can be a CA's.
+func expiryOf(chains [][]*x509.Certificate) time.Time {
+	var last time.Time
+	for _, chain := range chains {
+		first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if first.NotAfter.After(last) {
+			last = first.NotAfter
+		}
+	}
+	return last
+}
+
 // verifyOwnCertificate checks the certificate as peers will, for both server and client use.
-func verifyOwnCertificate(bundle *filewatch.Bundle, host string) error {
+func verifyOwnCertificate(bundle *filewatch.Bundle, host string) (chains [][]*x509.Certificate, err error) {
 	intermediates := x509.NewCertPool()
 	for _, der := range bundle.Certificate.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		intermediates.AddCert(c)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		_, err := bundle.Certificate.Leaf.Verify(x509.VerifyOptions{
+		chains, err = bundle.Certificate.Leaf.Verify(x509.VerifyOptions{
 			Roots:         bundle.CAs,
 			Intermediates: intermediates,
 			KeyUsages:     []x509.ExtKeyUsage{usage},
 		})
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return bundle.Certificate.Leaf.VerifyHostname(host)
+	return chains, bundle.Certificate.Leaf.VerifyHostname(host)
 }
 
 func (m *mutualTLS) serverConfig() *tls.Config {

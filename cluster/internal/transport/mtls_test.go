@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
@@ -106,6 +107,29 @@ func TestCertificatesAreReloaded(t *testing.T) {
 	wantConnect(t, a, b.Address())
 	wantConnect(t, b, a.Address())
 	a.log.await(t, `msg="certificate for peers reloaded"`)
+}
+
+func TestCertificateExpiryIsThatOfTheChainInUse(t *testing.T) {
+	ca := newAuthority(t)
+	mine := ca.issue(t, "127.0.0.1")
+	a := start(t, "a", Config{Security: mine})
+	caExpiry := ca.Certificate.NotAfter
+	earlier := caExpiry.Add(-time.Minute)
+
+	for _, step := range []struct {
+		name, host     string
+		notAfter, want time.Time
+	}{
+		{"the certificate expires first", "127.0.0.1", earlier, earlier},
+		{"the new certificate is rejected", "node2", caExpiry, earlier},
+		{"the CA expires first", "127.0.0.1", caExpiry.Add(time.Hour), caExpiry},
+	} {
+		ca.issueAs(t, filepath.Dir(mine.CertFile), func(c *x509.Certificate) { c.NotAfter = step.notAfter }, step.host)
+		a.ReloadCertificate()
+		if got := a.CertificateExpiry(); !got.Equal(step.want) {
+			t.Errorf("%s: got %v, want %v", step.name, got, step.want)
+		}
+	}
 }
 
 func TestOpenConnectionsOutliveACertificate(t *testing.T) {
