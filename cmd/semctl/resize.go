@@ -26,8 +26,9 @@ Capacity 0 pauses the semaphore and keeps its queue.
 A semaphore that was created by an acquire is deleted when idle. Its first
 resize makes it permanent, unless you use --idle or --glob.
 
---glob changes only existing semaphores. For future ones, change the capacity in
-your code or the server's configuration too.`
+--glob changes only existing semaphores, and the change ends when one is deleted
+for being idle. For future ones, change the capacity in your code or the
+server's configuration too.`
 
 type resizeOptions struct {
 	name     string
