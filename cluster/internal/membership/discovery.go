@@ -102,7 +102,7 @@ func (c client) probeOther(ctx context.Context, address string) (nodeInfo, bool)
 // so it can happen that both stop.
 //
 // The address proves nothing for an only voter, which elects itself and then lists itself wherever it runs. So it also
-// stops if the other process runs Raft. One that is still starting makes the same check, and stops itself.
+// stops unless the other process is still starting. That one makes the same check, and stops itself.
 func (c client) duplicateFound(address string, other nodeInfo) {
 	c.self.logLimited(slog.LevelError, "another process runs on a copy of this node's data directory", "address", address)
 

@@ -53,9 +53,15 @@ func TestCopyThatIsStartingStopsNoRunningNode(t *testing.T) {
 		duplicate := s.clone(a)
 		a.cfg.Join = addresses(a, duplicate)
 		s.restart(a)
-		s.listen(duplicate)
+		duplicate.cfg.Join = nil
+		startRaft := s.listen(duplicate)
 		s.waitLog(a, "runs on a copy")
-		settle()
+
+		// Without a join address, the copy finds the original only once Raft runs.
+		s.must(duplicate.Preflight())
+		startRaft()
+		equal(s, "stop reason", codeOf(s.waitStop(duplicate)), errDuplicate)
+		time.Sleep(2 * logInterval)
 		s.waitCluster(a)
 	})
 }

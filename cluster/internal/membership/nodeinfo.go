@@ -12,7 +12,7 @@ const (
 	RoleUnreachable = "unreachable" // it was asked, and has not answered for three seconds
 	RoleUnknown     = "unknown"     // it is starting, or it is too early to call it unreachable
 
-	roleStarting = "starting" // answers probes, but Raft is not running yet
+	roleStarting = "starting" // answers probes, but does not take part in Raft yet
 )
 
 // Checksum is the checksum of a node's state machine after it applied the entry at Index.

@@ -61,6 +61,9 @@ func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) 
 // handleInfo answers a probe.
 func (m *Manager) handleInfo(from transport.Peer) nodeInfo {
 	info := m.self.info()
+	if !m.duplicateCheckPassed.Load() {
+		info.Role = roleStarting // this node may be a copy that is about to stop, and must not stop the original
+	}
 	info.ListsCaller = m.self.isMember(from.Node)
 	if !info.HasState && from.Node != m.self.id {
 		info.Peers = m.bootstrapper.recordCaller(from)
