@@ -112,7 +112,7 @@ func checkNoForeignFiles(dir string) error {
 	var foreign string
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), ".") {
-			continue // a new volume may come with a folder that cannot be removed, such as .snapshot or .zfs
+			continue // file systems add hidden entries that cannot be removed, such as .snapshot, .zfs or .nfs0001
 		}
 		switch e.Name() {
 		case identityFile:
