@@ -203,6 +203,19 @@ func TestDelayedPipelineEndsWithTheTimeToLogIn(t *testing.T) {
 	}, withPassword)
 }
 
+func TestDelayedPipelineEndsAtShutdown(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		c := r.pipe(t)
+		go io.WriteString(c, strings.Repeat("x\n", 1000))
+		c.want(strings.Repeat(noAuth, freeCommands))
+
+		go r.Shutdown(t.Context())
+		if got := strings.Count(c.readToEOF(), noAuth); got > 0 {
+			t.Errorf("got %d more replies, want none", got)
+		}
+	}, withPassword)
+}
+
 func TestStrangersDoNotReachTheBackend(t *testing.T) {
 	r := start(t, withPassword)
 	for _, cmd := range command.Runnable(r.commands.All()) {

@@ -50,14 +50,17 @@ func (c *conn) nextCommand(loggedIn bool) ([][]byte, error) {
 	return args, nil
 }
 
-// delayReply waits for session.WrongPasswordDelay. If the client has gone, it closes the connection instead, which a
-// pipeline would otherwise keep alive.
+// delayReply waits for session.WrongPasswordDelay. If the client has gone or the server is stopping, it closes the
+// connection instead, which a pipeline would otherwise keep alive.
 func (c *conn) delayReply() {
 	if c.socket.PeerClosed() {
 		c.closing = true
 		return
 	}
-	c.session.DelayRetry()
+	stopped := c.session.DelayRetry()
+	if stopped {
+		c.closing = true
+	}
 }
 
 // authenticate logs the client in. If it fails, the client keeps its current user.

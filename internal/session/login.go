@@ -47,11 +47,13 @@ func (s *Session) Authenticate(credentials Credentials) (Login, error) {
 	return Login{}, errWrongPass
 }
 
-// DelayRetry sleeps for WrongPasswordDelay, or until the service stops.
-func (s *Session) DelayRetry() {
+// DelayRetry sleeps for WrongPasswordDelay, or until the service stops. It reports whether the service has stopped.
+func (s *Session) DelayRetry() (stopped bool) {
 	select {
 	case <-time.After(WrongPasswordDelay):
+		return false
 	case <-s.service.stopped:
+		return true
 	}
 }
 
