@@ -94,7 +94,7 @@ func (a *app) open() error {
 
 	registry := httpapi.NewRegistry(version.Name())
 	a.buffers = bufferlimit.New(int(min(*a.cfg.maxBufferBytes, math.MaxInt)), a.cfg.log, registry)
-	a.observers = newObservers(a.cfg, registry, a.ready)
+	a.observers = newObservers(a.cfg, registry, a.serves)
 	a.wg.Go(func() { a.cfg.watchReadiness(ctx, a.ready) })
 	if cert := a.cfg.cert; cert != nil {
 		registry.MustRegister(expiryGauge("clients", func() time.Time { return cert.Current().Certificate.Leaf.NotAfter }))
@@ -213,18 +213,26 @@ func (a *app) serve(l *listener, loop func(net.Listener) error) {
 	})
 }
 
+// serves returns nil if requests can succeed, and otherwise the reason. Any goroutine may call it.
+func (a *app) serves() error {
+	if !a.started.Load() {
+		return errStarting
+	}
+	return a.backend.Ready()
+}
+
 // ready returns nil if /readyz should pass, and otherwise the reason. Any goroutine may call it.
 //
 // Operators stop the next node when /readyz passes, so a node must be in sync. SEM.PING asks only whether requests can
 // succeed, because the libraries hang up if it fails.
 func (a *app) ready() error {
-	if !a.started.Load() {
-		return errStarting
+	if err := a.serves(); err != nil {
+		return err
 	}
 	if node, ok := a.backend.(*cluster.Node); ok {
 		return node.InSync()
 	}
-	return a.backend.Ready()
+	return nil
 }
 
 // fail makes run shut down and return err. It does not block.

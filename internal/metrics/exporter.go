@@ -45,8 +45,8 @@ type Exporter struct {
 	nextRead  atomic.Pointer[sharedRead] // the read that runs now, or else the one that will run next
 }
 
-// New returns an exporter. The configuration must pass [Config.Validate]. ready returns nil while the server passes
-// /readyz, and must not block.
+// New returns an exporter. The configuration must pass [Config.Validate]. ready returns nil while the backend can
+// execute requests, and must not block.
 //
 // The caller must run [Exporter.ReadBackend].
 func New(cfg Config, ready func() error) *Exporter {

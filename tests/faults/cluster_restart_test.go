@@ -132,8 +132,10 @@ func TestReturningNodeIsNotReadyUntilItHasCaughtUp(t *testing.T) {
 	})
 	metrics, err := returning.Get("/metrics")
 	noError(t, err)
-	if !strings.Contains(metrics, "\nsemserver_ready 0\n") {
-		t.Error("semserver_ready is not 0, so no alert would fire")
+	for _, want := range []string{"\nsemserver_ready 0\n", `{semaphore="pool"}`} {
+		if !strings.Contains(metrics, want) {
+			t.Errorf("the metrics lack %q", want)
+		}
 	}
 	client := returning.Dial()
 	client.Want("PONG", "SEM.PING")
