@@ -88,6 +88,7 @@ func TestNodeWithoutRecentWordFromTheLeaderIsNotInSync(t *testing.T) {
 func TestNodesStayInSyncThroughLoadAndLossOfAMember(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newCluster(3)
+		settle() // a node can be ready a moment before it is in sync
 		s.net.raftDelay.Store(int64(50 * time.Millisecond))
 		keepBusy := func(leader *node, running ...*node) {
 			for start := time.Now(); time.Since(start) < 2*maxLag; {
