@@ -230,7 +230,7 @@ bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine
 # The short suites come first, so that their failures show early.
 .PHONY: nightly
 nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
-	$(MAKE) test PKG=./redisbackend/internal/script ARGS=-model-seeds=1000
+	$(MAKE) test PKG=./redisbackend/internal/script ARGS='-model-seeds=1000 -recipe-seeds=200'
 	$(MAKE) test-redis-clients ARGS=-all
 	$(MAKE) test-valkey
 	$(MAKE) test-image

@@ -187,18 +187,20 @@ end
 -- resolve_stale makes Keys.holders and Keys.grants agree on a stale grant. It returns the grant that the member has
 -- afterwards, or nil.
 function Grants.resolve_stale(grant)
-  -- A recovery waits for this lease too, because its client may still be working.
-  if Sem.recovery_ends_at > 0 and not grant.raw_score then
+  -- A recovery waits for this lease too, if its client may still be working. An expired grant is never put back: a raw
+  -- client may have returned its permit already, and the expiry would free it again.
+  local may_be_working = not grant.raw_score and grant.score >= Call.now
+  if Sem.recovery_ends_at > 0 and may_be_working then
     grant.stale = nil
     Grants.write(grant)
     Permits.held = Permits.held + 1 + Grants.write_optional_parts(grant.member, grant)
     return grant
   end
-  if Permits.closed and not grant.raw_score then
+  if Permits.closed and may_be_working then
     return nil -- the record stays, in case a recovery follows
   end
 
-  -- Otherwise a raw client has released the member, or has taken it over by changing its score.
+  -- Otherwise it has expired, or a raw client has released the member, or has taken it over by changing its score.
   Grants.remove(grant)
   if grant.raw_score then
     return Holders.make_raw(grant.member, grant.raw_score)

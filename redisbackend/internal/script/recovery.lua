@@ -102,9 +102,26 @@ local function check_holders()
     sample_ends_at = math.max(sample_ends_at, score)
   end
 
+  -- A raw client that returns the permits of expired holders leaves their records. Those protect nobody, so a sweep drops them.
+  local only_expired = #sample > 0 and sample_ends_at < Call.now
+  if only_expired and #sample == 2 * Sem.grant_count then
+    Repair.restart_sweep()
+    return
+  end
+
+  -- The sample may have missed a live grant. So grant nothing, drop only expired records, and let the next call decide.
+  -- That is not safe after a shrink, where Recovery.detect could no longer see a loss without those records.
+  if only_expired and Sem.granted_permits <= Sem.capacity then
+    Permits.closed = true
+    Work.start_phase(Work.FOR_UPKEEP)
+    Repair.sweep()
+    Work.fall_behind()
+    return
+  end
+
   -- For a moment, raw clients can leave the very same keys: one has released our last grant, and another has popped that
   -- permit and is about to add itself. So a call that can leave the question open only grants nothing. After a real loss,
-  -- a holder soon renews, the reconciler finds that the permits stay missing, or the leases end.
+  -- a holder soon renews, or the reconciler finds that the permits stay missing.
   if sample_ends_at >= Call.now and not call_needs_holders() then
     Permits.closed = true
     Repair.restart_sweep() -- it runs once the permits have turned up

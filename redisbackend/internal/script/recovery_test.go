@@ -81,6 +81,89 @@ func TestRawClientsStartNoRecovery(t *testing.T) {
 	a.equal(a.info().Recovery, time.Duration(0))
 }
 
+// A raw fleet's reaper returns the permits of expired grants. Raw clients pop them, and a call comes before their ZADDs.
+func TestReapedGrantsStartNoRecovery(t *testing.T) {
+	f := newFixture(t)
+	for _, tt := range []struct{ capacity, reaped int }{{1, 1}, {8, 1}, {18, 17}, {400, 300}} {
+		for _, request := range []any{semaphore.Inspect{}, acquire("new"), release("0"), semaphore.Renew{Holder: "0"}} {
+			t.Run(fmt.Sprintf("%d of %d, %T", tt.reaped, tt.capacity, request), func(t *testing.T) {
+				f.TB = t
+				f.raw("FLUSHALL")
+				a := f.server("a")
+				a.complete(semaphore.Create{Capacity: int64(tt.capacity)})
+				a.complete(numbered(tt.reaped, acquire)...)
+				for i := range tt.capacity - tt.reaped {
+					a.rawAcquire(fmt.Sprint("raw", i), a.now.Add(time.Hour).UnixMilli())
+				}
+
+				a.advance(time.Minute)
+				for i := range tt.reaped {
+					a.rawRelease(fmt.Sprint(i))
+					a.raw("RPOP", "k:permits")
+				}
+				a.complete(request)
+
+				info := a.info()
+				if info.Recovery != 0 {
+					t.Errorf("a false recovery stops grants for %v", info.Recovery)
+				}
+				a.wantPermits(0, int64(tt.capacity-tt.reaped))
+				a.equal(a.raw("HLEN", "k:grants"), int64(0))
+			})
+		}
+	}
+}
+
+// Putting it back would free its permit a second time.
+func TestRecoveryDropsAReapedGrant(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.want("x@0", withCapacity("x", 1))
+	a.advance(time.Minute)
+	a.rawRelease("x")
+	a.raw("RPOP", "k:permits")
+	a.raw("DEL", "k:meta")
+
+	a.want("nil", withCapacity("y", 1))
+	a.wantPermits(0, 0)
+}
+
+// setupOneLongLease returns a semaphore with one free permit. The holder "long" has two for an hour, and 300 others have
+// one for 30 seconds. So a sample of the records is unlikely to include the long lease.
+func setupOneLongLease(t *testing.T) *server {
+	a, _ := setup(t, 303)
+	a.complete(numbered(300, acquire)...)
+	a.complete(semaphore.Acquire{Holder: "long", Permits: 2, Lease: time.Hour})
+	return a
+}
+
+func TestExpiredGrantsDoNotHideLostHolders(t *testing.T) {
+	a := setupOneLongLease(t)
+	a.raw("DEL", "k:holders")
+	a.advance(time.Minute)
+	a.complete(semaphore.Reconcile{})
+	a.equal(a.info().Recovery, 59*time.Minute)
+}
+
+func TestExpiredGrantsDoNotHideLostHoldersAfterAShrink(t *testing.T) {
+	a := setupOneLongLease(t)
+	a.raw("RPOP", "k:permits")
+	a.complete(semaphore.Resize{Capacity: semaphore.SomeInt(2)})
+	a.raw("DEL", "k:holders")
+	a.raw("ZADD", "k:holders", "inf", "raw")
+	a.rawRelease("raw")
+
+	a.advance(time.Minute)
+	a.equal(a.complete(acquire("third"))[0].Value, nil)
+}
+
+func TestExpiredGrantsDoNotHideALostHolderFromItsRelease(t *testing.T) {
+	a := setupOneLongLease(t)
+	a.raw("DEL", "k:holders")
+	a.advance(time.Minute)
+	a.equal(a.complete(release("long"))[0].Value, semaphore.Number(1))
+	a.equal(a.info().Recovery, time.Duration(0))
+}
+
 func TestRecoveryDoesNotRefillTheList(t *testing.T) {
 	a, _ := setup(t, 2)
 	a.want("x@0", acquire("x"))
@@ -156,6 +239,9 @@ func TestLossOfExpiredGrantsDelaysNobody(t *testing.T) {
 		a.want("x@0", withCapacity("x", 1))
 		a.raw("DEL", key)
 		a.advance(time.Minute)
+		if key == "k:holders" {
+			a.want("1", semaphore.Reconcile{}) // a reaper and a raw client that has just popped leave the same keys
+		}
 		a.want("y@0", withCapacity("y", 1))
 	}
 }
@@ -311,20 +397,31 @@ func (l *load) start(grant *semaphore.Grant) {
 	l.jobs[grant.Holder] = job{grant, l.now.Add(grant.Lease)}
 
 	limit := l.capacity
+	if !l.operator {
+		for holder := range l.jobs {
+			limit = min(limit, l.acquireOf(holder).Capacity)
+		}
+	}
+	slots := slotsOf(l.jobs)
+	if hasDuplicates(slots) || int64(len(slots)) > limit {
+		l.Fatalf("after the grant to %s, the slots %v are in use under a limit of %d", grant.Holder, slots, limit)
+	}
+}
+
+// slotsOf returns the slots that the jobs use, in order.
+func slotsOf(jobs map[string]job) []int64 {
 	var slots []int64
-	for holder, j := range l.jobs {
+	for _, j := range jobs {
 		for _, r := range j.grant.Slots {
 			for slot := r.First; slot <= r.Last; slot++ {
 				slots = append(slots, slot)
 			}
 		}
-		if !l.operator {
-			limit = min(limit, l.acquireOf(holder).Capacity)
-		}
 	}
 	slices.Sort(slots)
-	hasDuplicates := len(slices.Compact(slices.Clone(slots))) < len(slots)
-	if hasDuplicates || int64(len(slots)) > limit {
-		l.Fatalf("after the grant to %s, the slots %v are in use under a limit of %d", grant.Holder, slots, limit)
-	}
+	return slots
+}
+
+func hasDuplicates(sorted []int64) bool {
+	return len(slices.Compact(slices.Clone(sorted))) < len(sorted)
 }

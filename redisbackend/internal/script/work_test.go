@@ -112,6 +112,12 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		expire(a, b)
 		a.wantPermits(info.Capacity, 0)
 	}
+	loseExpiredHolders := func(a, _ *server) {
+		a.raw("UNLINK", "k:holders")
+		a.advance(time.Minute)
+		a.complete(semaphore.Reconcile{})
+		a.wantPermits(a.info().Capacity, 0)
+	}
 
 	for _, tt := range []struct {
 		name           string
@@ -128,6 +134,8 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		{"lost large grants", takeAllInLargeGrants, loseGrants},
 		{"lost holders", takeAll, loseHolders},
 		{"lost holders of large grants", takeAllInOnePage, loseHolders},
+		{"lost holders that have expired", takeAll, loseExpiredHolders},
+		{"lost large holders that have expired", takeAllInOnePage, loseExpiredHolders},
 		{"leases expire together", takeAll, expire},
 		{"large leases expire together", takeAllInLargeGrants, expire},
 		{"listings", takeAll, func(a, _ *server) {
