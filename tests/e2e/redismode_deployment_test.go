@@ -38,6 +38,40 @@ func TestRedisModeClusterDeployment(t *testing.T) {
 	checkRedisDeployment(t, "cluster", c.URL(), master, c.Servers)
 }
 
+// A Cluster node that has all slots, and no INFO to give it away, acts like the proxy of a sharded service.
+func TestRedisModeShardedRedisBehindOneAddress(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t, "--cluster-enabled", "yes", "--rename-command", "INFO", "")
+	r.MustDo(t, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+	testutil.Await(t, func() error {
+		_, err := r.Do("GET", "k")
+		return err
+	})
+
+	server := testserver.Config{Redis: r.URL()}.New(t)
+	server.Launch("--redis-timeout", "10s") // after a timeout, the server would start and wait for Redis
+	server.AwaitFailure("CROSSSLOT", "--redis-prefix '{sem}:'")
+
+	servers := redismode.StartServers(t, 2, r.URL(), "--redis-prefix", "{sem}:", "--reconcile-every", "100ms", "--reconcile-grace", "100ms")
+	c := servers[0].Dial()
+	c.Want("OK", "SEM.CREATE", "k", 1)
+	r.MustDo(t, "RPOP", "{sem}:k:permits")
+	c.Acquire("k", "HOLDER", "a", "WAIT", redismode.Forever) // the reconciler has restored the permit
+	waiter := redismode.Enqueue(t, servers[1], "b")
+	c.Want(1, "SEM.RELEASE", "k", "a")
+	waiter.Granted()
+}
+
+func TestRedisModeNamesThePrefixIfItsKeysAreForbidden(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	r.MustDo(t, "ACL", "SETUSER", "default", "resetkeys", "~sem:*")
+
+	server := testserver.Config{Redis: r.URL()}.New(t)
+	server.Launch("--redis-timeout", "10s", "--redis-prefix", "{sem}:")
+	server.AwaitFailure("NOPERM", "keys that start with --redis-prefix")
+}
+
 func TestRedisModeNeedsExactlyTheDocumentedCommands(t *testing.T) {
 	t.Parallel()
 	needed := strings.Fields(docpage.CoveredBlocks(t, "../../docs/guides/redis.md", 1)[0])

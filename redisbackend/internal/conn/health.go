@@ -157,6 +157,11 @@ func checkResult(cmd *redis.Cmd) error {
 		return nil
 	case err == nil:
 		return &RejectedError{Reply: reason}
+	case isReply(err, "CROSSSLOT ", "ERR CROSSSLOT "):
+		return &RejectedError{Reply: err.Error() + "; this Redis is sharded: use redis-cluster://, " +
+			"or --redis-prefix '{sem}:' if it has only one address"}
+	case isReply(err, "NOPERM ") && strings.Contains(err.Error(), " to access "): // a key, as opposed to a command
+		return &RejectedError{Reply: err.Error() + "; the user needs to read and write all keys that start with --redis-prefix"}
 	case isMisconfiguration(Classify(err)):
 		return noFunctions(err.Error())
 	}

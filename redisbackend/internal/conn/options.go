@@ -34,7 +34,7 @@ type Options struct {
 	// Library is the source of a Redis function library. It is loaded on every master where Check
 	// fails with "Function not found".
 	Library string
-	// Check is a complete FCALL command without keys that is part of every health check. The function
+	// Check is a complete FCALL command that is part of every health check. On a Cluster, it must have no keys. The function
 	// returns nil, or a string that says why the master is unusable. It needs the flags no-writes and allow-oom.
 	Check []any
 

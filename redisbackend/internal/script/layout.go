@@ -19,13 +19,14 @@ const (
 // Layout names keys and channels. It is immutable.
 type Layout struct {
 	prefix     string
+	cluster    bool
 	tagged     bool     // names are wrapped in braces
 	registries []string // one key, or one for each hash slot
 }
 
 // NewLayout returns the layout for a key prefix. It rejects settings that cannot work on a Redis Cluster.
 func NewLayout(prefix string, tagging Tagging, cluster bool) (*Layout, error) {
-	l := &Layout{prefix: prefix}
+	l := &Layout{prefix: prefix, cluster: cluster}
 	switch tagging {
 	case TagAuto:
 		l.tagged = cluster

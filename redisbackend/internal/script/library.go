@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"embed"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/semserver/semserver/semaphore"
@@ -72,8 +73,17 @@ func readSource(file string) []byte {
 
 // CheckACL returns a command whose reply is nil if the user can run every command that the library needs. Otherwise
 // the reply is a string that names one that is missing.
+//
+// Outside a Redis Cluster, it names the keys of a real call, because a sharded Redis behind one address may refuse them.
+// On a Cluster it names none, because every master gets the same command.
 func (l *Library) CheckACL(layout *Layout) []any {
-	return []any{"FCALL", l.Name + "_check_acl", 0, layout.Permits("example")}
+	var keys []any
+	if !layout.cluster {
+		for _, key := range layout.keys("example", "") {
+			keys = append(keys, key)
+		}
+	}
+	return slices.Concat([]any{"FCALL", l.Name + "_check_acl", len(keys)}, keys, []any{layout.Permits("example")})
 }
 
 // CheckTransaction is like CheckACL, for WATCH, MULTI and EXEC.
