@@ -14,10 +14,9 @@ import (
 // Config configures an Engine. Start from DefaultConfig.
 type Config struct {
 	// Redis holds the connection options. The engine sets the library, the counter keys, the channel and the logger.
-	Redis   conn.Options
-	Prefix  string // starts the names of all keys and channels
-	HashTag script.Tagging
-	Limits  semaphore.Limits
+	Redis  conn.Options
+	Prefix string // starts the names of all keys and channels
+	Limits semaphore.Limits
 	// Hold is how long a request without WAIT is retried while Redis is unavailable.
 	Hold time.Duration
 	// ReconcileEvery is how often the reconciler starts a pass, unless one is still running.
@@ -42,7 +41,6 @@ func DefaultConfig(target Target) Config {
 	return Config{
 		Redis:          conn.Options{Target: target, Timeout: conn.DefaultTimeout},
 		Prefix:         "sem:",
-		HashTag:        script.TagAuto,
 		Limits:         semaphore.DefaultLimits(),
 		Hold:           5 * time.Second,
 		ReconcileEvery: 10 * time.Second,
@@ -69,8 +67,8 @@ func (c Config) Validate() error {
 	if err := c.Redis.Validate(); err != nil {
 		return fmt.Errorf("--redis: %w", err)
 	}
-	if _, err := script.NewLayout(c.Prefix, c.HashTag, c.Redis.Target.Mode == conn.Cluster); err != nil {
-		return fmt.Errorf("--redis-prefix, --redis-hash-tag: %w", err)
+	if _, err := script.NewLayout(c.Prefix, c.Redis.Target.Mode == conn.Cluster); err != nil {
+		return fmt.Errorf("--redis-prefix: %w", err)
 	}
 	return c.Limits.Validate()
 }

@@ -134,7 +134,6 @@ func (e *Engine) Report() []Field {
 		{"redis_server_version", e.client.Version()},
 		{"redis_library", e.env.caller.Library.Name},
 		{"redis_prefix", e.env.Prefix},
-		{"redis_hash_tag", string(e.env.HashTag)},
 		{"redis_write_losses", strconv.FormatInt(e.client.LostWrites(), 10)},
 		{"redis_waiters", strconv.FormatInt(e.env.waiters.Load(), 10)},
 	}

@@ -39,7 +39,7 @@ type env struct {
 }
 
 func newEnv(cfg Config) (*env, error) {
-	layout, err := script.NewLayout(cfg.Prefix, cfg.HashTag, cfg.Redis.Target.Mode == conn.Cluster)
+	layout, err := script.NewLayout(cfg.Prefix, cfg.Redis.Target.Mode == conn.Cluster)
 	if err != nil {
 		return nil, fmt.Errorf("key layout: %w", err)
 	}

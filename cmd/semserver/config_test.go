@@ -52,7 +52,7 @@ func TestInvalidValueNamesItsFlag(t *testing.T) {
 		"--recover-single=yes", "--join=a:1 --peer-cert=c", "--join=a:1 --peer-cert=c --plain-peers",
 		"--cluster-secret-file=/nowhere", "--max-memory=lots", "--max-memory=-1", "--max-memory=512", "--max-memory=9EiB",
 
-		"--redis=localhost:6379", "--redis=redis://u:hunter2@h:x", "--redis=redis-cluster://h --redis-hash-tag=never",
+		"--redis=localhost:6379", "--redis=redis://u:hunter2@h:x", "--redis=redis-cluster://h --redis-prefix=a{",
 		redis + "--redis-timeout=1ms", redis + "--redis-prefix=" + long, redis + "--hold=0s",
 		redis + "--reconcile-every=0s", redis + "--reconcile-grace=0s", redis + "--max-semaphores=0", redis + "--max-memory=1GiB",
 	} {

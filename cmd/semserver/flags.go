@@ -117,7 +117,6 @@ func (c *config) redisFlags() *pflag.FlagSet {
 	f.Var(text(&c.redisURL, "URL"), "redis", "Redis 7.0 or later that stores the semaphores: redis://user:password@host:port/db, unix:/path?db=N, "+
 		"redis-sentinel://host:port,.../MASTER?db=N or redis-cluster://host:port,...; use the rediss schemes for TLS")
 	f.Var(text(&r.Prefix, "TEXT"), "redis-prefix", "Prefix of all Redis keys")
-	f.Var(choice(&r.HashTag, "auto", "always", "never"), "redis-hash-tag", "Put semaphore names in {braces} in Redis keys; auto means only on a Redis Cluster")
 	f.Var(text(&r.Redis.PasswordFile, "FILE"), "redis-password-file", "File with the Redis password on its first line, read for each connection")
 	f.Var(text(&r.Redis.SentinelUsername, "NAME"), "redis-sentinel-username", "Sentinel user")
 	f.Var(text(&r.Redis.SentinelPasswordFile, "FILE"), "redis-sentinel-password-file", "File with the Sentinel password on its first line")

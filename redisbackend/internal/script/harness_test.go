@@ -29,7 +29,7 @@ func newFixture(t testing.TB) *fixture {
 	f := &fixture{TB: t, library: NewLibrary(), limits: semaphore.DefaultLimits(), now: time.Unix(1_800_000_000, 0)}
 	f.redis = redis.NewClient(&redis.Options{Addr: redisd.Run(t).Addr, Protocol: 2, ReadTimeout: -1})
 	t.Cleanup(func() { f.redis.Close() })
-	f.layout, _ = NewLayout("", TagAuto, false)
+	f.layout, _ = NewLayout("", false)
 	f.raw("FUNCTION", "LOAD", withTestClock(f.library.Source))
 	return f
 }

@@ -6,50 +6,26 @@ import (
 	"strings"
 )
 
-// Tagging controls when a semaphore's name is wrapped in braces, so that its keys share a Redis Cluster hash slot.
-type Tagging string
-
-// The values of --redis-hash-tag.
-const (
-	TagAuto   Tagging = "auto" // on a Redis Cluster
-	TagAlways Tagging = "always"
-	TagNever  Tagging = "never"
-)
-
 // Layout names keys and channels. It is immutable.
 type Layout struct {
 	prefix     string
-	cluster    bool
-	tagged     bool     // names are wrapped in braces
+	cluster    bool     // the keys are on a Redis Cluster
+	tagged     bool     // names are wrapped in braces, so that the keys of a semaphore share a hash slot
 	registries []string // one key, or one for each hash slot
 }
 
-// NewLayout returns the layout for a key prefix. It rejects settings that cannot work on a Redis Cluster.
-func NewLayout(prefix string, tagging Tagging, cluster bool) (*Layout, error) {
-	l := &Layout{prefix: prefix, cluster: cluster}
-	switch tagging {
-	case TagAuto:
-		l.tagged = cluster
-	case TagAlways:
-		l.tagged = true
-	case TagNever:
-		l.tagged = false
-	default:
-		return nil, fmt.Errorf("hash tags must be %s, %s or %s, not %q", TagAuto, TagAlways, TagNever, tagging)
-	}
-
+// NewLayout returns the layout for a key prefix. It rejects a prefix that cannot work on a Redis Cluster.
+func NewLayout(prefix string, cluster bool) (*Layout, error) {
 	// A hash tag in the prefix puts all keys into one slot.
 	prefixHasTag := hashTag(prefix) != prefix
-	if !cluster || prefixHasTag {
+	l := &Layout{prefix: prefix, cluster: cluster, tagged: cluster && !prefixHasTag}
+	if !l.tagged {
 		l.registries = []string{prefix + ":registry"}
 		return l, nil
 	}
 
 	if strings.Contains(prefix, "{") {
 		return nil, fmt.Errorf("prefix %q has a brace but no complete hash tag such as {app}", prefix)
-	}
-	if !l.tagged {
-		return nil, fmt.Errorf("the keys of a semaphore must share a slot on a Redis Cluster; use hash tags %s, or a prefix such as {app}", TagAuto)
 	}
 	for _, tag := range tagsBySlot() {
 		l.registries = append(l.registries, prefix+"{"+tag+"}:registry")

@@ -5,21 +5,17 @@ import "testing"
 func TestLayout(t *testing.T) {
 	for _, tt := range []struct {
 		prefix  string
-		tagging Tagging
 		cluster bool
 		want    string // empty: an error
 	}{
-		{"sem:", TagAuto, false, "sem:api:permits"},
-		{"sem:", TagAlways, false, "sem:{api}:permits"},
-		{"sem:", TagAuto, true, "sem:{api}:permits"},
-		{"{app}:", TagNever, true, "{app}:api:permits"},
-		{"sem:", TagNever, true, ""},
-		{"{}", TagAuto, true, ""},
-		{"a{", TagAuto, true, ""},
-		{"sem:", "perhaps", false, ""},
+		{"sem:", false, "sem:api:permits"},
+		{"sem:", true, "sem:{api}:permits"},
+		{"{app}:", true, "{app}:api:permits"},
+		{"{}", true, ""},
+		{"a{", true, ""},
 	} {
 		got := ""
-		if l, err := NewLayout(tt.prefix, tt.tagging, tt.cluster); err == nil {
+		if l, err := NewLayout(tt.prefix, tt.cluster); err == nil {
 			got = l.Permits("api")
 		}
 		if got != tt.want {
@@ -29,7 +25,7 @@ func TestLayout(t *testing.T) {
 }
 
 func TestEverySlotHasAWriteCounter(t *testing.T) {
-	l, _ := NewLayout("sem:", TagAuto, true)
+	l, _ := NewLayout("sem:", true)
 	slots := map[int]bool{}
 	for key := range l.WriteCounters("server") {
 		slots[hashSlot(key)] = true
@@ -49,7 +45,7 @@ func TestHashSlot(t *testing.T) {
 
 func TestKeysAreDistinctAndShareASlot(t *testing.T) {
 	for _, prefix := range []string{"sem:", "", "}{x}:"} {
-		l, _ := NewLayout(prefix, TagAuto, true)
+		l, _ := NewLayout(prefix, true)
 		seen := map[string]bool{}
 		for _, name := range []string{"a", "}", "\x00}", "\x00\x00}", "{", "{}", "a}b", "a}:permits"} {
 			permits := l.Permits(name)
