@@ -85,6 +85,11 @@ func splitURL(text string) (urlParts, error) {
 		u.hosts = u.hosts[at+1:]
 	}
 
+	// A / or ? in a password ends the hosts early, and leaves the @ behind them. A socket has no host, and its path may have an @.
+	if u.hosts != "" && strings.Contains(u.path+u.query, "@") {
+		return urlParts{}, errors.New("in a password, write / as %2F and ? as %3F; after the host, write @ as %40")
+	}
+
 	for _, part := range []*string{&u.username, &u.password, &u.path} {
 		unescaped, err := url.PathUnescape(*part)
 		if err != nil {
