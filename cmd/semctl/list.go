@@ -50,8 +50,14 @@ func semaphoreRow(info client.Info) row {
 	if info.Waiters > 0 {
 		oldest = info.OldestWait
 	}
+
+	// A recovery stops all grants. It shows even if nobody waits, because requests without a wait are refused too.
+	var reason any = info.WaitReason
+	if info.Recovery != 0 {
+		reason = "recovery"
+	}
 	return row{
-		info.Name, info.Capacity, info.InUse, info.Waiters, oldest, info.WaitReason,
+		info.Name, info.Capacity, info.InUse, info.Waiters, oldest, reason,
 		info.Available, info.Holders, unlessZero(info.Paused),
 	}
 }
