@@ -200,6 +200,7 @@ func (w *worker) handleFailure(err error) {
 	if rejected != nil {
 		w.rejectPending(rejected)
 	}
+	w.trackMigration(err)
 }
 
 // needsOutOfMemoryRetry reports whether a full Redis has refused the call. The worker then retries at once with the
@@ -229,6 +230,7 @@ func (w *worker) handleReply(reply *script.Reply) {
 		w.callWanted = true
 	}
 	w.lastCall = answered
+	w.migration = migration{}
 	w.acknowledged = w.call.Number
 	w.call.OutOfMemory = false
 	w.tokensRaised = reply.TokensRaised

@@ -19,6 +19,11 @@
 // same number until it is answered. If that takes too long, the client gets UNCERTAIN, its request is left out of
 // further attempts, and a grant that it may have received is revoked.
 //
+// # Slot migrations
+//
+// A Redis Cluster refuses a semaphore's calls while it moves their hash slot. If that takes long, its requests stop
+// blocking Do, because a client's connection also carries those for other semaphores (migration.go).
+//
 // # Waiting
 //
 // The call that frees a permit grants it to the first waiter. If that waiter belongs to another server, Redis stores

@@ -93,7 +93,7 @@ func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 			continue
 		}
 		e.workers.do(requests[first:i], replies[first:i], began)
-		replies[i] = e.registry.scan(e.halted, scan, began.Add(e.env.Hold))
+		replies[i] = e.registry.scan(e.halted, scan, began, e.env.Hold)
 		first = i + 1
 	}
 	e.workers.do(requests[first:], replies[first:], began)

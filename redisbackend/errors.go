@@ -28,6 +28,14 @@ func rejection(err error) error {
 	return semaphore.Errorf(semaphore.CodeBackend, "Redis rejected the request: %s", rejected.Reply)
 }
 
+// isMigrating reports whether Redis has refused a command because it is moving the command's hash slot.
+func isMigrating(err error) bool { return errors.Is(conn.Classify(err), conn.ErrMigrating) }
+
+// migrationError returns the client's error for such a refusal.
+func migrationError(err error) error {
+	return semaphore.Errorf(semaphore.CodeDown, "%s; the request was not applied", oneLine(err))
+}
+
 // IsAuthFailure reports whether an error of Open means that a password is wrong or missing.
 func IsAuthFailure(err error) bool {
 	rejected, ok := errors.AsType[*conn.RejectedError](err)

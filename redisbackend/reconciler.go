@@ -80,7 +80,7 @@ func (r *reconciler) pass(ctx context.Context) error {
 		return nil
 	}
 
-	names := registry{client: r.client, keys: r.env.layout.Registries(), maxScores: map[string]float64{}}
+	names := registry{client: r.client, keys: r.env.layout.Registries(), maxScores: map[string]float64{}, skipMigrating: true}
 	var cursor uint64
 	for {
 		// New names wait for the next pass. If they came as fast as it probes, this one would never end, and nothing
@@ -104,7 +104,7 @@ func (r *reconciler) pass(ctx context.Context) error {
 			return nil
 		}
 		pause := time.Duration(len(page.Keys)) * probePause
-		if err := r.extendLock(ctx, 2*pause+time.Millisecond); err != nil {
+		if err := r.extendLock(ctx, 2*pause+time.Millisecond); err != nil && !isMigrating(err) {
 			return fmt.Errorf("extend lock: %w", err)
 		}
 		sleep(ctx, pause)
@@ -120,6 +120,8 @@ func (r *reconciler) tryLock(ctx context.Context) (bool, error) {
 		return false, nil
 	case redis.IsOOMError(err):
 		return true, nil // a pass can free memory, so it runs without the lock
+	case isMigrating(err):
+		return true, nil // the other hash slots still need it
 	default:
 		return err == nil, err
 	}
@@ -153,8 +155,10 @@ func (r *reconciler) probe(ctx context.Context, names []string) ([]semaphore.Req
 			live:  pipe.ZCount(ctx, layout.Holders(name), minScore, "inf"),
 		}
 	}
-	// A missing field, or a rejected read as for a key of the wrong type, concerns only its own semaphore.
-	if _, err := pipe.Exec(ctx); err != nil && !errors.Is(err, redis.Nil) && rejection(conn.Classify(err)) == nil {
+	// A missing field, a migration, or a rejected read as for a key of the wrong type, concerns only its own semaphore.
+	_, err = pipe.Exec(ctx)
+	concernsOne := errors.Is(err, redis.Nil) || isMigrating(err) || rejection(conn.Classify(err)) != nil
+	if err != nil && !concernsOne {
 		return nil, err
 	}
 
@@ -176,6 +180,8 @@ func (r *reconciler) maintain(requests []semaphore.Request) {
 		name := requests[i].Semaphore()
 		missing, exists := reply.Value.(semaphore.Number)
 		switch {
+		case errors.Is(reply.Err, &semaphore.Error{Code: semaphore.CodeDown}):
+			// The health check logs an outage, and the worker a stuck slot. Both do so only once.
 		case reply.Err != nil:
 			r.env.Logger.Warn("cannot maintain semaphore", "semaphore", name, "error", reply.Err)
 		case !exists:

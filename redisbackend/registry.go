@@ -25,11 +25,13 @@ type registry struct {
 	// maxScores has the highest score that page returns, for the keys that endAtNewest has limited. It may be nil
 	// if that method is not used.
 	maxScores map[string]float64
+	// skipMigrating makes page leave out the keys whose hash slots are being moved, instead of failing.
+	skipMigrating bool
 }
 
-// scan answers SEM.SCAN. It retries until the deadline while Redis is unavailable.
-func (r registry) scan(ctx context.Context, s semaphore.Scan, deadline time.Time) semaphore.Reply {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+// scan answers SEM.SCAN. While Redis is unavailable, it retries for hold, counted from began.
+func (r registry) scan(ctx context.Context, s semaphore.Scan, began time.Time, hold time.Duration) semaphore.Reply {
+	ctx, cancel := context.WithDeadline(ctx, began.Add(hold))
 	defer cancel()
 	for {
 		page, err := r.page(ctx, s.Cursor, s.Count)
@@ -38,6 +40,9 @@ func (r registry) scan(ctx context.Context, s semaphore.Scan, deadline time.Time
 		}
 		if rejected := rejection(err); rejected != nil {
 			return semaphore.Reply{Err: rejected}
+		}
+		if isMigrating(err) && time.Since(began) > maxMigration {
+			return semaphore.Reply{Err: migrationError(err)}
 		}
 		if !sleep(ctx, tickInterval) {
 			return semaphore.Reply{Err: errUnavailable}
@@ -53,7 +58,7 @@ func (r registry) endAtNewest(ctx context.Context, cursor uint64) error {
 		return nil
 	}
 	newest, err := r.client.ZRangeWithScores(ctx, key, -1, -1).Result()
-	if err != nil {
+	if err != nil && !isMigrating(err) {
 		return fmt.Errorf("read registry: %w", conn.Classify(err))
 	}
 	if len(newest) > 0 {
@@ -84,7 +89,9 @@ func (r registry) page(ctx context.Context, cursor uint64, count int) (*semaphor
 		}))
 		minScore = 0 // the cursor's score concerns only its own key
 	}
-	if _, err := pipe.Exec(ctx); err != nil {
+	_, err := pipe.Exec(ctx)
+	skipped := r.skipMigrating && isMigrating(err)
+	if err != nil && !skipped {
 		return nil, fmt.Errorf("read registry: %w", conn.Classify(err))
 	}
 

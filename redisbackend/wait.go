@@ -70,7 +70,7 @@ func (w *worker) leave(o *op, mode leaveMode, err error) {
 			return
 		}
 		if w.failing() {
-			w.abandon(o, errUnavailable)
+			w.abandon(o, w.unavailableError())
 			return
 		}
 	}

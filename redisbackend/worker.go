@@ -46,8 +46,9 @@ type worker struct {
 	// mu guards the fields below and all ops. Methods expect it to be held, unless they lock it.
 	mu sync.Mutex
 
-	phase    phase
-	lastCall callOutcome
+	phase     phase
+	lastCall  callOutcome
+	migration migration
 	// callWanted asks for a call even without ops: as a heartbeat, to fetch events, or to let Redis continue its work.
 	callWanted bool
 	// stalled means that Redis has deferred the first pending op. Sending it again at once would not help, so the
@@ -102,6 +103,9 @@ func (w *worker) idle() bool {
 		return false
 	}
 	if w.reserving || w.wakeTimer != nil || w.admission != notAdmitted {
+		return false
+	}
+	if w.migration.stuck && w.lastCall == notExecuted && time.Since(w.sentAt) < stuckTTL {
 		return false
 	}
 	// An unresolved call need not be repeated once everyone has given up on it.
@@ -165,6 +169,11 @@ func (w *worker) add(o *op, began time.Time) {
 		w.pending = append(w.pending, w.cleanup.takeAllOf(o.Holder())...)
 	}
 	w.pending = append(w.pending, o)
+
+	// Redis has just refused a call, so do not hold up the client's other semaphores until the next retry.
+	if w.phase == backingOff && w.migration.stuck {
+		w.unblock(o)
+	}
 
 	// An urgent request passes a deferred op, so it does not wait for that op's admission.
 	if o.leadingUrgent {
@@ -257,7 +266,7 @@ func (w *worker) tick(now time.Time, heartbeat bool) {
 // enforceDeadlines answers an op that Redis has kept waiting for too long.
 func (w *worker) enforceDeadlines(o *op, now time.Time) {
 	if now.After(o.deadline) {
-		reason := errUnavailable
+		reason := w.unavailableError()
 		if w.stalled && !w.failing() {
 			reason = errBusy
 		}
@@ -272,7 +281,7 @@ func (w *worker) enforceDeadlines(o *op, now time.Time) {
 	// long for a Redis that is failing, so its Leave has a deadline of its own.
 	leaveIsOverdue := o.wait.isLeaving() && now.Sub(o.wait.leftAt) > w.env.leaveTimeout
 	if leaveIsOverdue && w.failing() {
-		w.abandon(o, errUnavailable)
+		w.abandon(o, w.unavailableError())
 		return
 	}
 	if now.Sub(o.wait.began) >= w.env.maxBlocking {

@@ -1,6 +1,7 @@
 package redisbackend
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -8,10 +9,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/semtest"
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
@@ -152,4 +156,77 @@ func TestDeleteEndsWaitsWithoutHoldingUpTheConnection(t *testing.T) {
 	for _, o := range waiters {
 		wantCode(t, <-semtest.Done(o.wait.waiting), semaphore.CodeNoSem)
 	}
+}
+
+func TestAnsweredCallEndsAMigration(t *testing.T) {
+	w := timedOutWorker(0)
+	w.migration = migration{err: errUnavailable, stuck: true}
+	w.handleReply(&script.Reply{})
+	w.handleFailure(errors.Join(conn.ErrUnavailable, conn.ErrMigrating))
+	if w.migration.stuck {
+		t.Error("the next migration counts as stuck from its start")
+	}
+}
+
+// It would repeat its call for as long as the slot is stuck.
+func TestStuckSlotKeepsNoWorkerWithAnAbandonedCall(t *testing.T) {
+	w := timedOutWorker(0)
+	w.sentAt = time.Now()
+	w.handleFailure(io.EOF)
+	w.migration.stuck = true
+	if !w.idle() {
+		t.Error("the worker is not idle")
+	}
+}
+
+func TestOnlyAStuckMigrationEndsTheRetries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log testutil.LogBuffer
+		env := timedOutWorker(0).env
+		env.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		var sent atomic.Int64
+		var failure atomic.Pointer[error]
+		env.submit = func(calls ...conn.Call) {
+			for _, call := range calls {
+				sent.Add(1)
+				call.Args(0)
+				call.Done("", *failure.Load())
+			}
+		}
+		env.send = func(call conn.Call, _ time.Time) { env.submit(call) }
+		s := &faultyServer{workers: newWorkers(env)}
+		go s.run(t.Context())
+
+		wantBlocked := func(want time.Duration, request semaphore.Request) semaphore.Reply {
+			t.Helper()
+			start := time.Now()
+			reply := s.one(request)
+			if got := time.Since(start); got != want {
+				t.Errorf("Do has blocked for %v, want %v", got, want)
+			}
+			return reply
+		}
+
+		failure.Store(new(errors.Join(conn.ErrUnavailable, conn.ErrMigrating)))
+		wantCode(t, wantBlocked(maxMigration+tickInterval, acquire("first", 0)), semaphore.CodeDown)
+
+		// Later requests do not block, neither after a rest nor behind the retries of a waiter.
+		time.Sleep(stuckTTL/2 + tickInterval/2)
+		waiting := wantBlocked(0, acquire("waiter", time.Minute))
+		sent.Store(0)
+		wantCode(t, wantBlocked(0, acquire("second", 0)), semaphore.CodeDown)
+		if sent.Load() > 0 {
+			t.Error("a new request has sent the waiter to Redis again")
+		}
+		if err := outcome(waiting).Err; !strings.Contains(fmt.Sprint(err), conn.ErrMigrating.Error()) {
+			t.Errorf("the wait has ended with %v, want the reason", err)
+		}
+		if got := log.Count("level=WARN"); got != 1 {
+			t.Errorf("got %d warnings, want 1", got)
+		}
+
+		failure.Store(&conn.ErrUnavailable)
+		time.Sleep(tickInterval) // until then, the last refusal stands
+		wantBlocked(env.Hold+tickInterval/2, acquire("during an outage", 0))
+	})
 }

@@ -1,10 +1,13 @@
 package faults
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/redismode"
 	"github.com/semserver/semserver/internal/testing/resptest"
@@ -28,7 +31,7 @@ func TestRedisModeWaiterSurvivesResharding(t *testing.T) {
 	t.Parallel()
 	c := redisd.RunCluster(t)
 	lock := newHeldLock(t, c.URL())
-	slot, to := nextMigration(t, c)
+	slot, to := nextMigration(t, c, "k")
 	from, err := c.OpenSlot(slot, to)
 	noError(t, err)
 	noError(t, redisd.MoveKey(from, to, "sem:{k}:holders"))
@@ -37,6 +40,60 @@ func TestRedisModeWaiterSurvivesResharding(t *testing.T) {
 	noError(t, c.Reshard(slot, to))
 	lock.handOver()
 	redismode.AwaitPermits(t, clusterMaster(t, c), 1, 0)
+}
+
+// A library sends the requests of all semaphores on one connection.
+func TestRedisModeStuckSlotHoldsUpNoOtherSemaphore(t *testing.T) {
+	t.Parallel()
+	const lease = 6 * time.Second // shorter than the library's retries
+	cluster := redisd.RunCluster(t)
+	s := testserver.StartRedisMode(t, cluster.URL(), "--reconcile-every", "1s")
+	retry(s.Dial(), "SEM.CREATE", "k", 1)
+	c, err := client.New(client.Config{Addrs: []string{s.Addr}})
+	noError(t, err)
+	defer c.Close()
+	healthy, err := c.Acquire(t.Context(), "healthy", client.Capacity(1), client.Lease(lease))
+	noError(t, err)
+
+	slot, to := nextMigration(t, cluster, "k")
+	_, err = cluster.OpenSlot(slot, to)
+	noError(t, err)
+	waiter := s.Dial()
+	waiter.MustSend("SEM.ACQUIRE", "k", "WAIT", forever)
+
+	_, err = c.Acquire(t.Context(), "k", client.Wait(0))
+	if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "TRYAGAIN") {
+		t.Errorf("acquire k: got %v, want ErrUnavailable with Redis's error", err)
+	}
+	if err := healthy.Release(); err != nil {
+		t.Fatalf("release healthy: %v", err)
+	}
+	wantLogged(t, s, "TRYAGAIN")
+
+	noError(t, cluster.Reshard(slot, to))
+	waiter.Granted()
+}
+
+func TestRedisModeReconcilerSkipsStuckSlots(t *testing.T) {
+	t.Parallel()
+	cluster := redisd.RunCluster(t)
+	creator := testserver.StartRedisMode(t, cluster.URL(), "--reconcile-every", "1h").Dial()
+	retry(creator, "SEM.CREATE", "k", 1)
+	retry(creator, "SEM.CREATE", "db", 1)
+	redismode.DialRaw(t, clusterMaster(t, cluster)).Leak()
+
+	// A pass meets these before k: the slot of its lock, slot 0, which is empty, and the slot of db.
+	for _, key := range []string{"sem::reconciler", "", "db"} {
+		_, err := cluster.OpenSlot(nextMigration(t, cluster, key))
+		noError(t, err)
+	}
+	s := testserver.StartRedisMode(t, cluster.URL(), "--reconcile-every", "100ms", "--reconcile-grace", "100ms")
+	redismode.AwaitPermits(t, clusterMaster(t, cluster), 1, 0)
+
+	// A listing must not leave out a slot, or an export would be incomplete.
+	if got := wantError(s.Dial(), "CLUSTERDOWN", "SEM.SCAN", 0); !strings.Contains(got, "ASK 0 ") {
+		t.Errorf("SEM.SCAN: got %q, want Redis's error", got)
+	}
 }
 
 func TestRedisModeLoadSurvivesSentinelFailover(t *testing.T) {
@@ -87,7 +144,7 @@ func TestRedisModeLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 	servers := redismode.StartAsDocumentedUser(t, c.URL(), c.Servers)
 	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 2, Clients: 12, Retry: true})
 	l.AwaitGrants(100)
-	noError(t, c.Reshard(nextMigration(t, c)))
+	noError(t, c.Reshard(nextMigration(t, c, "k")))
 	l.AwaitGrants(100)
 
 	master := clusterMaster(t, c)
@@ -142,11 +199,13 @@ func clusterMaster(t *testing.T, c *redisd.Cluster) *redisd.Server {
 	return master
 }
 
-// nextMigration returns the slot of k and a master to move it to.
-func nextMigration(t *testing.T, c *redisd.Cluster) (int64, *redisd.Server) {
+// nextMigration returns the slot of a key and a master to move it to.
+func nextMigration(t *testing.T, c *redisd.Cluster, key string) (int64, *redisd.Server) {
 	t.Helper()
-	slot, err := c.Slot("k")
+	slot, err := c.Slot(key)
 	noError(t, err)
-	next := (slices.Index(c.Servers, clusterMaster(t, c)) + 1) % 3
+	owner, err := c.Owner(key)
+	noError(t, err)
+	next := (slices.Index(c.Servers, owner) + 1) % 3
 	return slot, c.Servers[next]
 }

@@ -13,6 +13,10 @@ var (
 	// ErrUnavailable means that a command was not executed and may succeed later.
 	ErrUnavailable = errors.New("Redis is unavailable") //nolint:staticcheck // proper noun
 
+	// ErrMigrating means that a Cluster is moving the command's hash slot, while the other slots work. It
+	// accompanies ErrUnavailable.
+	ErrMigrating = errors.New("a hash slot is being migrated")
+
 	// ErrSentinel marks an error that came from the Sentinels, not from the master. It accompanies
 	// ErrUnavailable or a RejectedError.
 	ErrSentinel = errors.New("master lookup via Sentinel")
@@ -43,7 +47,10 @@ func Classify(err error) error {
 	if isLuaError {
 		return err // the outcome is unknown: Redis does not roll back the script's earlier writes
 	}
-	isTransient := hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "ASK ", "TRYAGAIN ", "CLUSTERDOWN ", "MASTERDOWN ",
+	if hasPrefix(text, "ASK ", "TRYAGAIN ") {
+		return fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrMigrating, text)
+	}
+	isTransient := hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "CLUSTERDOWN ", "MASTERDOWN ",
 		"NOREPLICAS ", "MISCONF ", "BUSY ", "UNBLOCKED ", "ERR max number of clients", functionNotFound)
 	if isTransient {
 		return unavailable(text)

@@ -1,0 +1,65 @@
+package redisbackend
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// maxMigration is how long Do blocks while Redis is moving a hash slot. A library gives up its connection after 2
+	// silent seconds, and needs that connection to renew the permits of other semaphores.
+	maxMigration = time.Second
+	// stuckTTL is how long an unused worker remembers that its slot is stuck. A new worker would block Do again.
+	stuckTTL = time.Minute
+)
+
+// migration describes a worker's latest calls if a Redis Cluster has refused them because it is moving their hash slot.
+// Any other outcome of a call resets it to the zero value.
+type migration struct {
+	err   error     // the last refusal, as clients get it
+	since time.Time // of the first refusal
+	stuck bool      // the refusals have lasted for more than maxMigration
+}
+
+// trackMigration takes the error of a failed call. Once the slot is stuck, it lets Do return.
+func (w *worker) trackMigration(err error) {
+	if !isMigrating(err) {
+		w.migration = migration{}
+		return
+	}
+	if w.migration.err == nil {
+		w.migration.since = time.Now()
+	}
+	w.migration.err = migrationError(err)
+	if time.Since(w.migration.since) <= maxMigration {
+		return
+	}
+
+	if !w.migration.stuck {
+		w.migration.stuck = true
+		w.env.Logger.Warn("a semaphore is unavailable until Redis has migrated its hash slot; if the migration was "+
+			"interrupted, run `redis-cli --cluster fix HOST:PORT`", "semaphore", w.name, "error", err)
+	}
+
+	for _, o := range slices.Concat(w.inFlight, w.pending) {
+		w.unblock(o)
+	}
+	w.pending = withoutFinished(w.pending)
+}
+
+// unblock lets Do return although the slot is stuck. An Acquire with a WAIT goes on waiting, and any other request fails.
+func (w *worker) unblock(o *op) {
+	if o.wait != nil {
+		w.startWaiting(o)
+	} else if o.blocksDo() {
+		w.abandon(o, w.migration.err)
+	}
+}
+
+// unavailableError returns the error for a request that Redis has not run in time.
+func (w *worker) unavailableError() error {
+	if w.migration.err != nil {
+		return w.migration.err
+	}
+	return errUnavailable
+}
