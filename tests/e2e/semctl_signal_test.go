@@ -38,11 +38,14 @@ func TestSemctlOtherSignalsReachOnlyTheCommand(t *testing.T) {
 
 func TestSemctlSignalEndsStoppedJob(t *testing.T) {
 	t.Parallel()
-	p := job(t, startJobServer(t).Addr, "", `(until grep -q stopped /proc/$$/status; do sleep 0.05; done; echo $$ >pid) & kill -STOP $$`).start()
-	pid := p.readPID("pid")
-	p.Process.Signal(syscall.SIGTERM)
-	awaitDeath(t, pid)
-	p.wantExit(143)
+	s := startJobServer(t)
+	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP} {
+		p := job(t, s.Addr, "", `(until grep -q stopped /proc/$$/status; do sleep 0.05; done; echo $$ >pid) & kill -STOP $$`).start()
+		pid := p.readPID("pid")
+		p.Process.Signal(sig)
+		awaitDeath(t, pid)
+		p.wantExit(128 + int(sig))
+	}
 }
 
 func TestSemctlIgnoredSignalStaysIgnored(t *testing.T) {
