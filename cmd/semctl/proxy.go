@@ -129,7 +129,7 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 	define(flags, &opts.request.wait, "wait", "30s", durationAtLeast(0), "maximum `time` in the queue")
 	define(flags, &opts.request.maxWaiters, "max-waiters", "", intAtLeast(1), "answer 429 at once if the group already has `n` waiters")
 	define(flags, &config.MaxBufferBytes, "max-buffer-bytes", "64MiB", parseSize,
-		"total `size` of the bodies of waiting requests; beyond it, a request that would wait gets 429")
+		"total `size` of the bodies that are not yet sent; beyond it, a request that would wait gets 429")
 	define(flags, &opts.request.lease, "lease", "", durationAtLeast(client.MinLease),
 		"`time` until the permits of a crashed proxy expire (default: set by the semaphore or server)")
 	flags.StringVar(&opts.request.label, "label", "", "`text` to show in lists of holders and waiters (default: method and caller's address)")

@@ -192,6 +192,33 @@ func TestProxyKeepsItsLimitsInAnOverload(t *testing.T) {
 	}
 }
 
+func TestProxyKeepsItsMemoryLimitIfTheUpstreamDoesNotRead(t *testing.T) {
+	t.Parallel()
+	const (
+		callers   = 100
+		maxMemory = 222 << 20 // as docs/reference/proxy.md states
+	)
+	upstream := must(net.Listen("tcp", "127.0.0.1:0")) // the kernel accepts the connections
+	t.Cleanup(func() { upstream.Close() })
+	node := testserver.Start(t)
+	observer := node.Dial()
+	observer.Want("OK", "SEM.CREATE", "llm", callers)
+	proxy := startReplica(t, node.Addr, "http://"+upstream.Addr().String(), "--sem", "llm")
+
+	// One body after the other, so that each would fit if those with a permit did not count.
+	request := fmt.Appendf(nil, "POST / HTTP/1.1\r\nHost: llm\r\nContent-Length: %d\r\n\r\n%s", 8<<20, make([]byte, 8<<20))
+	for i := range int64(callers) {
+		conn := must(net.Dial("tcp", proxy.addr))
+		t.Cleanup(func() { conn.Close() })
+		go conn.Write(request)
+		observer.AwaitInfo("llm", "grants_immediate", i+1)
+	}
+
+	if peak := must(proxy.PeakResident()); peak > maxMemory {
+		t.Errorf("the proxy takes %d MiB, want at most %d", peak>>20, maxMemory>>20)
+	}
+}
+
 func TestProxyFlagsReachTheRequest(t *testing.T) {
 	t.Parallel()
 	node := testserver.Start(t)
