@@ -120,6 +120,30 @@ func TestProxyThousandsWaitOnOneConnection(t *testing.T) {
 	}
 }
 
+func TestProxyRarelyAsksAboutEachWaitingCustomer(t *testing.T) {
+	t.Parallel()
+	const customers = 200
+	node := testserver.Start(t)
+	node.Dial().Want("OK", "SEM.CREATE", "llm", 0)
+	proxy := startReplica(t, node.Addr, "http://127.0.0.1:1", "--sem", "llm", "--group-header", "X-Tenant", "--wait", "10m")
+
+	start := time.Now()
+	for i := range customers {
+		postChat(t, proxy.addr, fmt.Sprint(i), "")
+	}
+	node.Dial().AwaitInfo("llm", "waiters", customers)
+	time.Sleep(3 * time.Second)
+
+	metrics := string(must(httpGet("http://" + node.HTTP + "/metrics")))
+	_, count, _ := strings.Cut(metrics, `semserver_commands_total{command="sem.groups"}`)
+	var reads int
+	must(fmt.Sscan(count, &reads))
+	rounds := 1 + int(time.Since(start)/(5*time.Second))
+	if reads > customers*rounds {
+		t.Errorf("the proxy has sent %d SEM.GROUPS, want at most %d", reads, customers*rounds)
+	}
+}
+
 // In an overload, callers time out and retry, and the upstream finishes each request anyway. OVERLOAD_SECONDS sets the duration.
 func TestProxyKeepsItsLimitsInAnOverload(t *testing.T) {
 	t.Parallel()
