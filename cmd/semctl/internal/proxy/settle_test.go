@@ -181,6 +181,10 @@ func TestUsageOfAStreamThatTheCallerLeaves(t *testing.T) {
 			c.Close()
 
 			f.wantCost(1, test.cost)
+			wantWarning := test.event != usageOf42
+			if warns := strings.Contains(f.log.String(), "include_usage"); warns != wantWarning {
+				t.Errorf("got a warning: %v, want %v", warns, wantWarning)
+			}
 		})
 	}
 }
