@@ -2814,6 +2814,9 @@ func packStoredRanking(b []byte, v *storedRanking) []byte {
 	if v.budgetScarceSince != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa14"), int64(v.budgetScarceSince))
 	}
+	if v.tokenBeforeScarce != 0 {
+		b = msgp.AppendInt64(m.key(b, "\xa15"), v.tokenBeforeScarce)
+	}
 	return m.end(b)
 }
 
@@ -2828,6 +2831,8 @@ func unpackStoredRanking(u *unpacker) (v storedRanking) {
 			v.budgetScarce = u.bool()
 		case "4":
 			v.budgetScarceSince = Time(u.int64())
+		case "5":
+			v.tokenBeforeScarce = u.int64()
 		default:
 			u.unknown(key)
 		}

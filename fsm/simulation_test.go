@@ -427,8 +427,30 @@ func TestSimulatedLimitsTakeTurns(t *testing.T) {
 	}
 }
 
-// The first call is granted before the budget is scarce, so its estimate is not in the group's virtual time.
+// acme's first call leaves a debt of 7 s, and globex's 40 calls take 1.3 s. acme's second call would add 10 s.
+func TestSimulatedGrantThatExhaustsTheBudgetIsCharged(t *testing.T) {
+	sim := newSimulation(t, 100, withBudget(1_800_000, time.Minute))
+	sim.start(0, 2, workload{group: "acme", estimate: 300_000, hold: time.Second, once: true})
+	sim.start(ms(1), 40, workload{group: "globex", estimate: 1000, hold: time.Second, once: true})
+	sim.run(time.Minute)
+	sim.want("longest wait in ms", slices.Max(sim.waitsExcept("acme")), 8200, 8300)
+}
+
+// The first call is granted before the budget is scarce, so its estimate is not in the group's virtual time. The second
+// exhausts the budget, in the same log entry or in a later one.
 func TestSimulatedRefundOfAnEarlierGrantGivesNoCredit(t *testing.T) {
+	for _, second := range []time.Duration{0, ms(1)} {
+		sim := newSimulation(t, 1000, semaphore.Settings{Budget: semaphore.NewBudget(60_000, time.Minute, 60_000)})
+		sim.start(0, 1, workload{group: "flood", estimate: 59_000, cost: semaphore.SomeInt(100), hold: time.Second, once: true})
+		sim.start(second, 1, workload{group: "large", estimate: 50_000, hold: time.Second, once: true})
+		sim.start(ms(2), 400, workload{group: "flood", estimate: 100, hold: ms(100)})
+		sim.start(ms(2), 1, workload{group: "quiet", estimate: 100, hold: ms(100)})
+		sim.run(time.Minute)
+		sim.want("longest wait in ms", slices.Max(sim.waitsExcept("flood")), 0, 1000)
+	}
+}
+
+func TestSimulatedRefundOfTheExhaustingGrantUndoesItsCharge(t *testing.T) {
 	sim := newSimulation(t, 1000, withBudget(60_000, time.Minute))
 	sim.start(0, 1, workload{group: "a", estimate: 60_000, cost: semaphore.SomeInt(100), hold: time.Second, once: true})
 	for _, group := range []string{"b", "a"} {
