@@ -9,18 +9,22 @@ import (
 )
 
 type groupsOptions struct {
-	name string
+	name  string
+	group *string // nil for all groups
 }
 
 func newGroupsCommand(a *app) *cobra.Command {
 	var opts groupsOptions
 	return &cobra.Command{
-		Use:               "groups NAME",
-		Short:             "List the groups of a semaphore",
-		Example:           "  semctl groups llm",
+		Use:               "groups NAME [GROUP]",
+		Short:             "List the groups of a semaphore, or show one",
+		Example:           "  semctl groups llm\n  semctl groups llm acme",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.name = args[0]
+			if len(args) > 1 {
+				opts.group = &args[1]
+			}
 			return a.withSemaphore(cmd, opts.name, opts.run)
 		},
 	}
@@ -37,7 +41,20 @@ func (opts *groupsOptions) run(ctx context.Context, c *client.Client, out *print
 		row:    groupRow,
 		object: groupObject,
 	}
-	return list.print(out, c.Groups(ctx, opts.name))
+	if opts.group == nil {
+		return list.print(out, c.Groups(ctx, opts.name))
+	}
+
+	g, found, err := c.FindGroup(ctx, opts.name, *opts.group)
+	if err != nil {
+		return err
+	}
+	list.empty = "no group of this name is in use or has settings of its own"
+	return list.print(out, func(yield func(client.GroupInfo, error) bool) {
+		if found {
+			yield(g, nil)
+		}
+	})
 }
 
 func groupRow(g client.GroupInfo) row {
