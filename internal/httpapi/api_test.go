@@ -266,6 +266,20 @@ func TestOverviewPrefersTheGroupsWithTheMostWaiters(t *testing.T) {
 	f.awaitUsage(0, 1)
 
 	f.send("GET "+sem+"/overview?count=1").want(200, `"groups":[{"group":"newest"`, `!"oldest"`)
+
+	// Next comes a group that cannot start, although it has no waiter.
+	f.send("POST " + sem + `/pause {"group":"paused","duration_ms":600000}`).want(200)
+	f.send("GET "+sem+"/overview?count=2").want(200, `"groups":[{"group":"newest"`, `{"group":"paused"`, `!"oldest"`)
+}
+
+func TestOneGroupIsFoundByItsName(t *testing.T) {
+	f := newFixture(t, "")
+	for _, group := range []string{"acme", "globex"} {
+		f.send(fmt.Sprintf(`POST %s/groups {"group":%q,"limit":1}`, sem, group)).want(204)
+	}
+
+	f.send("GET "+sem+"/groups?group=globex").want(200, `"group":"globex"`, `!"acme"`)
+	f.send("GET "+sem+"/groups?group=").want(200, `"groups":[]`)
 }
 
 func TestUserWithoutPermissionsGetsAnEmptyList(t *testing.T) {

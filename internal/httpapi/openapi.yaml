@@ -416,6 +416,10 @@ paths:
       summary: Lists the groups (SEM.GROUPS).
       parameters:
         - $ref: "#/components/parameters/name"
+        - name: group
+          in: query
+          description: Lists only the group with this name. The list is empty if it is not in use and has no settings of its own.
+          schema: {type: string}
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/count"
         - $ref: "#/components/parameters/cached"
@@ -465,7 +469,8 @@ paths:
       summary: Returns a semaphore with the first page of each listing.
       description: >-
         A listing is absent if the user may not read it. Groups are also absent if there are none.
-        The groups with the most waiters come first. The server looks for them among the oldest 10,000 groups.
+        The groups with the most waiters come first, and then those with the latest next start.
+        The server looks for them among the oldest 10,000 groups.
       parameters:
         - $ref: "#/components/parameters/name"
         - $ref: "#/components/parameters/count"
