@@ -39,8 +39,8 @@ export const button = (scope, name) => scope.getByRole("button", { name, exact: 
 export const section = (page, name) => page.getByRole("region", { name, exact: true });
 export const column = (scope, label) => scope.locator(`td[data-label="${label}"]`);
 export const field = (page, label) => page.getByRole("dialog").getByLabel(label, { exact: true });
-export const holders = (page) => column(section(page, "Holders"), "Label").locator("> bdi");
-export const queue = (page) => column(section(page, "Queue"), "Label").locator("> bdi");
+export const holders = (page) => column(section(page, "Holders"), "Name").locator("> bdi");
+export const queue = (page) => column(section(page, "Queue"), "Name").locator("> bdi");
 export const confirm = (page, verb) => button(page.getByRole("dialog"), verb).click();
 export const hasFocus = (locator) => locator.evaluate((element) => element === document.activeElement);
 

@@ -58,6 +58,49 @@ browserTest("a group at its limit", async (t, open) => {
   await shows(column(page, "Why it waits"), ["The semaphore has no free permit", "–"]);
 });
 
+/** Starts a server on which 408 customers have each spent a part of their budget. The console lists only 200. */
+async function startGateway(t) {
+  const server = await startServer(t);
+  await server.create("llm", 100, { group_budget: 50_000, group_budget_period_ms: 86_400_000 });
+  async function spend(group, cost) {
+    await server.acquire("llm", group, { group, cost });
+    await server.post("llm", "release", { holder: group });
+  }
+  for (let i = 0; i < 408; i++) await spend(`cust-${i}`, 30_000);
+  return { server, spend };
+}
+
+browserTest("a question about one customer of many", async (t, open) => {
+  const { server } = await startGateway(t);
+  const page = await open(server, "/semaphores/llm");
+
+  await page.getByRole("searchbox").fill("cust-377");
+  await shows(column(section(page, "Group"), "Group"), ["cust-377"]);
+  await says(section(page, "Group"), /Budget available 20,\d{3}/);
+
+  // A holder without a label has its ID as its name.
+  await server.acquire("llm", "call-1", { group: "cust-377", label: null });
+  await shows(holders(page), ["call-1"]);
+  await says(section(page, "Holders"), /127\.[\d.]+:\d+/);
+
+  await page.getByRole("searchbox").fill("cust-999");
+  await says(section(page, "Group"), /No group with exactly this name/);
+});
+
+browserTest("two customers in debt, while nobody waits", async (t, open) => {
+  const { server, spend } = await startGateway(t);
+  await spend("cust-9", 30_000);
+  await spend("cust-400", 40_000);
+
+  const page = await open(server, "/semaphores/llm");
+  await page.getByText("Group budget spent").waitFor();
+  await says(
+    section(page, "Why requests wait"),
+    /“cust-400” has spent .* in 9h 3\dm.*“cust-9” has spent .* in 4h 4\dm/,
+  );
+  await says(column(section(page, "Groups"), "Why it waits"), /^Spent .* in 9h 3\dm\.\nSpent .* in 4h 4\dm\.\n–/);
+});
+
 browserTest("a stuck holder", async (t, open) => {
   const server = await startBusyServer(t);
   await server.acquire("exports", "7f3a", {

@@ -121,6 +121,7 @@ function globFor(character) {
   return character.replace(/[*?[\]\\]/, "\\$&");
 }
 
+export const searchGroup = (path, group) => read(`${path}/groups`, { group });
 export const health = () => request("GET", "/v1/health");
 export const history = (path) => read(`${path}/history`);
 export const listNodes = () => read("/v1/nodes");
@@ -143,15 +144,8 @@ export const setGroup = (path, group, settingsFor) =>
 
 /** Returns the current state of a group, or {} if it has no override and is not in use. */
 export async function findGroup(path, name) {
-  let cursor;
-  do {
-    const query = new URLSearchParams({ count: 1000, ...(cursor && { cursor }) });
-    const page = await request("GET", `${path}/groups?${query}`);
-    const found = page.groups.find(({ group }) => group === name);
-    if (found) return found;
-    cursor = page.next_cursor;
-  } while (cursor);
-  return {};
+  const { groups } = await request("GET", `${path}/groups?${new URLSearchParams({ group: name })}`);
+  return groups[0] ?? {};
 }
 
 export const remove = (path, force) => change("DELETE", `${path}?force=${force}`);

@@ -9,13 +9,26 @@ const STUCK_MIN_MS = 10_000;
 /** Stuck holders are blamed for a queue if they have this share of the permits. One straggler in a thousand is not. */
 const STUCK_SHARE = 1 / 4;
 
+/** A group that can start again sooner is not locked out. A busy one would otherwise come and go with every update. */
+const LOCKOUT_MIN_MS = 10_000;
+
+/** The default label ends in the client's address, with a port that differs for each connection. */
+const DEFAULT_LABEL = /(^| )(\d+(\.\d+){3}|\[\S+\]):\d+$/;
+
 /** The bucket of a group that a reason names. */
 const GROUP_BUCKETS = { group_rate: "rate", group_budget: "budget" };
 
 export const groupName = ({ group }) => group || t.defaultGroup;
 
 /** The name by which an operator knows a holder or a waiter. */
-export const clientName = ({ label, holder }) => label || holder;
+export const clientName = ({ label, holder }) => (label && !DEFAULT_LABEL.test(label) ? label : holder);
+
+/** Returns the wait reason that a group's own pause, budget or rate would give a new request, or undefined. */
+export function lockout({ paused_ms, next_start_ms, budget, budget_available }) {
+  if (paused_ms > 0) return "pause";
+  if (next_start_ms < LOCKOUT_MIN_MS) return undefined;
+  return budget > 0 && budget_available < 1 ? "group_budget" : "group_rate";
+}
 
 /** The average time for which the ended grants were held, or undefined if none has ended. */
 export function averageHold({ held_ms_total, releases, expirations }) {
@@ -44,8 +57,8 @@ export function groupReason(semaphore, group) {
 }
 
 /**
- * Returns the causes of waiting in an overview, the one with the most waiters first. A pause counts even without
- * waiters. A cause is { key, waiters, title, facts, advice, remedies }. facts are sentences, and falsy ones do not
+ * Returns the causes of waiting in an overview, the one with the most waiters first. A pause or a lockout counts even
+ * without waiters. A cause is { key, waiters, title, facts, advice, remedies }. facts are sentences, and falsy ones do not
  * apply. A remedy is one of { edit: setting, group }, { resume: true, group }, { release: holder } and { cancel: waiter }.
  */
 export function causes({ semaphore, holders = [], waiters = [], groups = [] }, mode) {
@@ -70,6 +83,11 @@ export function causes({ semaphore, holders = [], waiters = [], groups = [] }, m
   if (semaphore.paused_ms > 0 && !shared.has("pause")) shared.set("pause", 0);
 
   for (const [reason, count] of shared) found.push({ key: reason, waiters: count, ...explain(reason, listings) });
+
+  // The proxy rejects the requests of such a group at once, so they never wait.
+  for (const group of groups.filter((group) => group.waiters === 0 && lockout(group))) {
+    found.push({ key: `group ${group.group}`, waiters: 0, ...explain(lockout(group), listings, group) });
+  }
   return found.sort((a, b) => b.waiters - a.waiters);
 }
 

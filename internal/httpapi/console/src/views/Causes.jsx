@@ -9,7 +9,7 @@ const MAX_CAUSES = 3;
 /** An older change is unlikely to be the cause. */
 const RECENT_MS = 3_600_000;
 
-/** Answers why requests wait, and offers the changes that would help. It renders nothing if none waits. */
+/** Answers why requests wait, and offers the changes that would help. It renders nothing without a cause. */
 export function Causes({ overview, history, mode, button }) {
   const { semaphore } = overview;
   const found = causes(overview, mode);

@@ -77,7 +77,7 @@ function Overview({ overview, history, session, open }) {
   return (
     <>
       <Heading title={semaphore.name}>
-        <Status semaphore={semaphore} />
+        <Status semaphore={semaphore} groups={groups} />
         <div class="row end">
           {button(actions.edit(semaphore, mode), t.editSettings)}
           {!grouped && mode !== "redis" && button(actions.addGroup(semaphore), t.addGroup)}
@@ -88,12 +88,12 @@ function Overview({ overview, history, session, open }) {
       <Causes overview={overview} history={history.data} mode={mode} button={button} />
       <Stats {...semaphore} time={time} />
       {grouped && <Groups {...overview} may={may} button={button} />}
+      <Clients {...overview} may={may} button={button} />
       <Charts history={history} name={semaphore.name} session={session} />
       <div class="split">
         <Events history={history} />
         <Details semaphore={semaphore} mode={mode} />
       </div>
-      <Clients {...overview} may={may} button={button} />
     </>
   );
 }

@@ -120,11 +120,12 @@ function changeText({ setting, from, to }) {
 
 /** Describes an event, apart from its time and type. */
 export function eventText(event) {
-  const { holder, group, count, permits, held_ms, paused_ms, changes = [], user } = event;
+  const { holder, label, group, count, permits, held_ms, paused_ms, changes = [], user } = event;
   const parts = [
     // Of a forced release in Redis mode, only the holder is known.
     holder &&
       (permits ? t.event.grant(clientName(event), permits, formatDuration(held_ms ?? 0)) : quote(clientName(event))),
+    label && label !== clientName(event) && quote(label),
     count > 0 && t.event.count(count),
     (group || (group === "" && holder === undefined)) && t.event.group(groupName(event)),
     paused_ms > 0 && t.event.pausedFor(formatDuration(paused_ms)),

@@ -4,8 +4,8 @@ import * as api from "../api.js";
 import { Badge, Card, Clock, Empty, Name, Polled, Search, Usage } from "../components/basics.jsx";
 import { largest, Table } from "../components/Table.jsx";
 import { usePoll, useSettled } from "../hooks.js";
-import { formatNumber, NONE, t } from "../i18n.js";
-import { clientName, groupName, groupReason, looksStuck } from "../reasons.js";
+import { formatDuration, formatNumber, NONE, t } from "../i18n.js";
+import { clientName, groupName, groupReason, lockout, looksStuck } from "../reasons.js";
 import { bucketWithBurst, durationText } from "../settings.js";
 import * as actions from "./actions.jsx";
 
@@ -13,14 +13,14 @@ import * as actions from "./actions.jsx";
 const ENDLESS_MS = 50 * 365 * 24 * 3600 * 1000;
 
 const CLIENT = {
-  label: t.label,
+  label: t.name,
   kind: "name",
   cell: (row) => (
     <>
       <Name text={clientName(row)} />
       {row.label && (
         <small class="muted">
-          <Name text={row.holder} />
+          <Name text={clientName(row) === row.label ? row.holder : row.label} />
         </small>
       )}
     </>
@@ -50,7 +50,8 @@ export function Clients(props) {
         <h2>{t.whoHasIt}</h2>
         <Search label={t.search} onSearch={setTyped} />
       </div>
-      <div class={text ? "stack searched" : "stack"}>
+      <div class="stack">
+        {text && shared.grouped && props.groups && <MatchingGroup key={`group ${text}`} text={text} {...props} />}
         {text ? <Matches key={text} text={text} {...shared} /> : <Both {...shared} />}
       </div>
     </>
@@ -62,6 +63,12 @@ function Matches({ text, ...props }) {
   const listings = ["holders", "waiters"].filter((listing) => props[listing]);
   const poll = usePoll(() => api.search(props.semaphore.path, listings, text));
   return <Polled poll={poll}>{(found) => <Both {...props} {...found} />}</Polled>;
+}
+
+/** Shows the group whose whole name is text. It need not have a holder or a waiter. */
+function MatchingGroup({ text, ...props }) {
+  const poll = usePoll(() => api.searchGroup(props.semaphore.path, text));
+  return <Polled poll={poll}>{({ groups }) => <Groups {...props} groups={groups} searched />}</Polled>;
 }
 
 function Both(props) {
@@ -161,12 +168,24 @@ function Queue({ semaphore, waiters, incomplete, positions, time, grouped, coste
   );
 }
 
-export function Groups({ semaphore, groups, may, button }) {
+/** Returns the wait reason of a group, or undefined. A group can turn requests away even if none of them waits. */
+function blockedBy(group) {
+  if (group.waiters > 0) return group.wait_reason;
+  return lockout(group) ?? (group.limit === 0 ? "group_limit" : undefined);
+}
+
+/** Lists groups. searched means that they are the result of a search. */
+export function Groups({ semaphore, groups, searched, may, button }) {
   function reason(row) {
-    if (row.waiters === 0 && row.paused_ms === 0) return NONE;
-    // A paused group turns requests away even if none of them waits.
-    const group = row.waiters > 0 ? row : { ...row, wait_reason: "pause" };
-    return <span class="warning">{groupReason(semaphore, group)}</span>;
+    const wait_reason = blockedBy(row);
+    if (!wait_reason) return NONE;
+    const awaitsRefill = lockout(row) && row.next_start_ms > row.paused_ms;
+    return (
+      <>
+        <span class="warning">{groupReason(semaphore, { ...row, wait_reason })}</span>
+        {awaitsRefill && <div>{t.cause.nextGrant(formatDuration(row.next_start_ms))}</div>}
+      </>
+    );
   }
   function buttons(row) {
     const toggle = actions.togglePause(semaphore, row);
@@ -204,8 +223,12 @@ export function Groups({ semaphore, groups, may, button }) {
     (may("sem.group") || may("sem.pause")) && { label: t.actions, kind: "action medium", cell: buttons },
   ];
 
-  // The groups that wait come first. Within each half, the order is by name, so that rows stay where they are.
-  const rows = groups.toSorted((a, b) => (b.waiters > 0) - (a.waiters > 0) || a.group.localeCompare(b.group));
+  if (searched) return <Listing title={t.group} empty={t.noSuchGroup} columns={columns} rows={groups} rowKey="group" />;
+
+  // The groups that wait come first, and then those that are locked out. The rest of the order is by name, so that rows
+  // stay where they are.
+  const urgency = (group) => (group.waiters > 0 ? 2 : lockout(group) ? 1 : 0);
+  const rows = groups.toSorted((a, b) => urgency(b) - urgency(a) || a.group.localeCompare(b.group));
   const add = button(actions.addGroup(semaphore), t.addGroup);
   return <Listing title={t.groups} aside={add} columns={columns} rows={rows} rowKey="group" total={semaphore.groups} />;
 }
