@@ -12,7 +12,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -191,6 +193,48 @@ func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
 		if strings.Contains(r.Log(), "lost its permit") || strings.Contains(r.Log(), `"level":"ERROR"`) {
 			t.Errorf("a proxy has logged:\n%s", r.Log())
 		}
+	}
+}
+
+// smallModel answers with 100 tokens. As with OpenAI's defaults, a stream does not report them.
+func smallModel(w http.ResponseWriter, r *http.Request) {
+	var request struct{ Stream bool }
+	if err := json.Unmarshal(must(io.ReadAll(r.Body)), &request); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	if !request.Stream {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"choices":[{"message":{"content":"x"}}],"usage":{"total_tokens":100}}`)
+		return
+	}
+
+	w.Header().Set("Content-Type", "text/event-stream")
+	fmt.Fprint(w, `data: {"choices":[{"delta":{"content":"x"}}]}`+"\n\ndata: [DONE]\n\n")
+	w.(http.Flusher).Flush()
+	time.Sleep(100 * time.Millisecond) // the client hangs up meanwhile
+}
+
+func TestProxyOfTheGuideServesAClientOnItsDefaults(t *testing.T) {
+	t.Parallel()
+	guide := strings.ReplaceAll(string(must(os.ReadFile("../../docs/guides/limit-llm-calls.md"))), "\\\n", "")
+	create := regexp.MustCompile(`semctl (create .*)`).FindStringSubmatch(guide)[1]
+	flags := regexp.MustCompile(`semctl proxy --upstream \S+ (.*) &`).FindStringSubmatch(guide)[1]
+
+	upstream := httptest.NewServer(http.HandlerFunc(smallModel))
+	t.Cleanup(upstream.Close)
+	node := testserver.Start(t)
+	semctlOutput(t, node.Addr, create)
+	proxy := startReplica(t, node.Addr, upstream.URL, strings.Fields(flags)...)
+
+	start := time.Now()
+	if output, err := exec.CommandContext(t.Context(), "python", "openai/defaults.py", proxy.url()).CombinedOutput(); err != nil {
+		t.Fatalf("defaults.py: %v\n%s", err, output)
+	}
+
+	testutil.Until(t, "the proxy warns", func() bool { return strings.Contains(proxy.Log(), "include_usage") })
+	if n := strings.Count(proxy.Log(), "include_usage"); n > 1+int(time.Since(start).Minutes()) {
+		t.Errorf("got %d warnings, want one a minute", n)
 	}
 }
 
