@@ -21,11 +21,11 @@ type Settings struct {
 	GroupLimit *int64 // permits that one group can hold; requires cluster mode
 	MaxWaiters *int64 // waiters per group
 	Rate       *Rate  // each grant takes one token
-	Budget     *Rate  // each grant takes as many tokens as its [Cost]
+	Budget     *Rate  // each grant takes as many tokens as its [Cost]; unstable
 
 	// Each group has a bucket of its own with these settings, unless it overrides them. They require cluster mode.
 	GroupRate   *Rate
-	GroupBudget *Rate
+	GroupBudget *Rate // unstable
 }
 
 // Rate is a token bucket that gains Amount tokens evenly over Period. It serves as a rate or as a budget.
@@ -39,6 +39,7 @@ type Rate struct {
 }
 
 // AppendArgs appends the options of SEM.RESIZE to a command, as strings and integers. See [Client.WithConn].
+// Unstable: it may change in any release.
 func (s Settings) AppendArgs(args ...any) []any {
 	add := func(option string, d *time.Duration) {
 		if d != nil {
@@ -84,6 +85,7 @@ type CreateOptions struct {
 }
 
 // AppendArgs is like [Settings.AppendArgs], for SEM.CREATE.
+// Unstable: it may change in any release.
 func (o CreateOptions) AppendArgs(args ...any) []any {
 	args = o.Settings.AppendArgs(args...)
 	if o.MinToken != 0 {
@@ -129,6 +131,7 @@ func resizeArgs(name string, capacity int64, settings Settings) []any {
 }
 
 // GroupOverride changes the settings of one group. Nil fields keep their value.
+// Unstable: it may change in any release.
 type GroupOverride struct {
 	Reset  bool   // first remove the previous override
 	Limit  *int64 // replaces Settings.GroupLimit; 0 pauses the group
@@ -141,6 +144,7 @@ type GroupOverride struct {
 }
 
 // AppendArgs is like [Settings.AppendArgs], for SEM.GROUP.
+// Unstable: it may change in any release.
 func (o GroupOverride) AppendArgs(args ...any) []any {
 	args = appendInt(args, "LIMIT", o.Limit)
 	args = appendInt(args, "WEIGHT", o.Weight)
@@ -154,6 +158,7 @@ func (o GroupOverride) AppendArgs(args ...any) []any {
 
 // SetGroup gives a group its own limit, weight, rate or budget. It requires cluster mode.
 // It names the revision as [Client.Resize] does.
+// Unstable: it may change in any release.
 func (c *Client) SetGroup(ctx context.Context, name, group string, override GroupOverride) error {
 	_, err := revise[string](ctx, c, name, override.AppendArgs("SEM.GROUP", name, group))
 	return err
@@ -161,11 +166,13 @@ func (c *Client) SetGroup(ctx context.Context, name, group string, override Grou
 
 // Pause stops all grants for d, and keeps the queue. It returns the time until the pause ends. It
 // never shortens a pause, except that 0 ends it. That call names the revision as [Client.Resize] does.
+// Unstable: it may change in any release.
 func (c *Client) Pause(ctx context.Context, name string, d time.Duration) (time.Duration, error) {
 	return c.pause(ctx, name, d)
 }
 
 // PauseGroup is like Pause, but stops only the grants of one group. It requires cluster mode.
+// Unstable: it may change in any release.
 func (c *Client) PauseGroup(ctx context.Context, name, group string, d time.Duration) (time.Duration, error) {
 	return c.pause(ctx, name, d, "GROUP", group)
 }
@@ -235,6 +242,7 @@ type ReleaseOptions struct {
 
 	// Cost, if not nil, replaces the estimate of the grant, as [Permit.Settle] does. Only the release that removes the grant
 	// settles, so a repeated one does not charge or refund twice.
+	// Unstable: it may change in any release.
 	Cost *int64
 }
 

@@ -117,6 +117,7 @@ func firstTemporary(conn *connection, replies []any) error {
 }
 
 // ConnOptions are the optional arguments of WithConn.
+// Unstable: it may change in any release.
 type ConnOptions struct {
 	// Repeat allows another attempt after one that may have been applied. ErrUnavailable then does not mean that nothing was
 	// changed. Without Repeat, WithConn returns ErrUncertain after such an attempt.
@@ -132,6 +133,7 @@ type ConnOptions struct {
 //
 // f must return an error reply as an [*Error]. WithConn returns that, unless it is temporary like CLUSTERDOWN. After a
 // temporary or any other error, it tries the next server, until Config.RetryTimeout.
+// Unstable: it may change in any release.
 func (c *Client) WithConn(ctx context.Context, options ConnOptions, f func(net.Conn) error) error {
 	// Client.Close interrupts the command too.
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -26,6 +26,11 @@
 // An outage begins when no server has been ready for [Config].RetryTimeout. Requests then return
 // [ErrUnavailable], or proceed with [FailOpen].
 //
+// # Compatibility
+//
+// The calls for permits, leases and fencing tokens work unchanged with every 0.1.x. A name that is marked as unstable may
+// change in any release, together with its fields and methods. See docs/operation/versions.md.
+//
 // # Implementation
 //
 // An acquire does not block the shared connection. The client sends SEM.ACQUIRE with "ASYNC tag", and the server

@@ -6,6 +6,7 @@ import (
 )
 
 // Info is the state of a semaphore, as reported by SEM.INFO.
+// Unstable: it may change in any release.
 type Info struct {
 	Name string
 	Usage
@@ -54,6 +55,7 @@ func (info Info) Fields() iter.Seq2[string, any] {
 }
 
 // CapacitySource says who sets the capacity of a semaphore.
+// Unstable: it may change in any release.
 type CapacitySource string
 
 // The sources of a capacity.
@@ -71,13 +73,14 @@ const (
 	WaitCapacity    WaitReason = "capacity"
 	WaitGroupLimit  WaitReason = "group_limit"
 	WaitGroupRate   WaitReason = "group_rate"
-	WaitGroupBudget WaitReason = "group_budget"
-	WaitRate        WaitReason = "rate"   // the one that all groups share
-	WaitBudget      WaitReason = "budget" // the one that all groups share
+	WaitGroupBudget WaitReason = "group_budget" // unstable
+	WaitRate        WaitReason = "rate"         // the one that all groups share
+	WaitBudget      WaitReason = "budget"       // the one that all groups share; unstable
 	WaitPause       WaitReason = "pause"
 )
 
 // Counters count what has happened to a semaphore since it was created.
+// Unstable: it may change in any release.
 type Counters struct {
 	GrantsImmediate int64 // grants without waiting
 	GrantsWaited    int64 // grants to waiters

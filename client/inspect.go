@@ -12,6 +12,7 @@ import (
 const pageSize = 500
 
 // HolderInfo describes a current grant.
+// Unstable: it may change in any release.
 type HolderInfo struct {
 	Holder    string
 	Token     int64
@@ -25,6 +26,7 @@ type HolderInfo struct {
 }
 
 // WaiterInfo describes a queued request.
+// Unstable: it may change in any release.
 type WaiterInfo struct {
 	Holder    string
 	Permits   int64
@@ -40,6 +42,7 @@ type WaiterInfo struct {
 const NoLimit = -1
 
 // GroupInfo describes a group.
+// Unstable: it may change in any release.
 type GroupInfo struct {
 	Group   string
 	InUse   int64 // permits, including quarantined ones
@@ -61,6 +64,7 @@ type GroupInfo struct {
 }
 
 // Info returns the state, the settings and the counters of a semaphore.
+// Unstable: it may change in any release.
 func (c *Client) Info(ctx context.Context, name string) (Info, error) {
 	return query[Info](ctx, c, readOnly, "SEM.INFO", name)
 }
@@ -77,6 +81,7 @@ func (c *Client) Position(ctx context.Context, name, holder string) (int64, erro
 
 // Holders iterates over the grants of a semaphore. Like the other iterators, it fetches pages on
 // demand, so the result is not a snapshot, and it stops after yielding an error.
+// Unstable: it may change in any release.
 func (c *Client) Holders(ctx context.Context, name string) iter.Seq2[HolderInfo, error] {
 	return paginate(func(cursor string) (string, []HolderInfo, error) {
 		return fetchPage[HolderInfo](ctx, c, "SEM.HOLDERS", name, "CURSOR", cursor)
@@ -104,6 +109,7 @@ func (c *Client) findHolder(ctx context.Context, name, holder string) (HolderInf
 }
 
 // Waiters iterates over the waiters of a semaphore. Those of one group are in queue order.
+// Unstable: it may change in any release.
 func (c *Client) Waiters(ctx context.Context, name string) iter.Seq2[WaiterInfo, error] {
 	return paginate(func(cursor string) (string, []WaiterInfo, error) {
 		return fetchPage[WaiterInfo](ctx, c, "SEM.WAITERS", name, "CURSOR", cursor)
@@ -111,6 +117,7 @@ func (c *Client) Waiters(ctx context.Context, name string) iter.Seq2[WaiterInfo,
 }
 
 // Groups iterates over the groups that hold permits, wait, are paused or have an override. It requires cluster mode.
+// Unstable: it may change in any release.
 func (c *Client) Groups(ctx context.Context, name string) iter.Seq2[GroupInfo, error] {
 	return paginate(func(cursor string) (string, []GroupInfo, error) {
 		return fetchPage[GroupInfo](ctx, c, "SEM.GROUPS", name, "CURSOR", cursor)
@@ -119,6 +126,7 @@ func (c *Client) Groups(ctx context.Context, name string) iter.Seq2[GroupInfo, e
 
 // FindGroup returns one of the groups that [Client.Groups] lists, and reports whether it is among them. It takes one short
 // command, however many groups there are.
+// Unstable: it may change in any release.
 func (c *Client) FindGroup(ctx context.Context, name, group string) (GroupInfo, bool, error) {
 	_, rows, err := fetchPage[GroupInfo](ctx, c, "SEM.GROUPS", name, "GROUP", group)
 	if err != nil || len(rows) == 0 {
@@ -128,6 +136,7 @@ func (c *Client) FindGroup(ctx context.Context, name, group string) (GroupInfo, 
 }
 
 // Names iterates over the semaphore names that match a glob pattern, in no particular order.
+// Unstable: it may change in any release.
 func (c *Client) Names(ctx context.Context, pattern string) iter.Seq2[string, error] {
 	return paginate(func(cursor string) (string, []string, error) {
 		return fetchPage[string](ctx, c, "SEM.SCAN", cursor, "MATCH", pattern)
@@ -135,6 +144,7 @@ func (c *Client) Names(ctx context.Context, pattern string) iter.Seq2[string, er
 }
 
 // Semaphores is like Names, but yields the Info of each semaphore.
+// Unstable: it may change in any release.
 func (c *Client) Semaphores(ctx context.Context, pattern string) iter.Seq2[Info, error] {
 	return paginate(func(cursor string) (string, []Info, error) {
 		next, names, err := fetchPage[string](ctx, c, "SEM.SCAN", cursor, "MATCH", pattern)

@@ -25,6 +25,7 @@ func Permits(n int64) Option { return func(r *request) { r.permits = n } }
 // a language model. State the real cost with [Permit.Settle]. The default and the minimum are 1.
 //
 // Without a budget, the cost has no effect. If it exceeds the Amount of a budget, Acquire returns ErrTooMany.
+// Unstable: it may change in any release.
 func Cost(n int64) Option { return func(r *request) { r.cost = &n } }
 
 // Wait limits the time in the queue. After d, Acquire returns ErrNoPermit. Wait(0) tries once.
@@ -117,6 +118,7 @@ func FailOpenLimit(n int) Option { return func(r *request) { r.failOpenLimit = &
 func FailOpenDelay(d time.Duration) Option { return func(r *request) { r.failOpenDelay = d } }
 
 // Demand is what a request asks of a semaphore.
+// Unstable: it may change in any release.
 type Demand struct {
 	Group    string
 	Permits  int64
@@ -125,6 +127,7 @@ type Demand struct {
 }
 
 // DemandOf returns the demand of a request with these options. It is for code that passes on the options of others.
+// Unstable: it may change in any release.
 func DemandOf(options ...Option) Demand {
 	r := request{permits: 1}
 	r.apply(options)

@@ -124,6 +124,7 @@ func (p *Permit) RenewErr() error { return p.state.renewer.current().err }
 //
 // A negative cost is logged and ignored, because it would make the release fail. A call after the release is logged and
 // ignored too.
+// Unstable: it may change in any release.
 func (p *Permit) Settle(cost int64) { p.state.settle(cost) }
 
 // Release releases the permit. It takes no context, because it must also run after cancellation,

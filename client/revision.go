@@ -13,6 +13,7 @@ import (
 //
 // Otherwise it returns ErrConflict, and the caller must read the semaphore again. The change that has come first can be a
 // copy of this one, whose reply was lost.
+// Unstable: it may change in any release.
 func (c *Client) ResizeIfUnchanged(ctx context.Context, info Info, capacity int64, settings Settings) (Usage, error) {
 	args := append(resizeArgs(info.Name, capacity, settings), "IFREVISION", info.Revision)
 	return query[Usage](ctx, c, idempotent, args...)

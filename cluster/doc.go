@@ -24,4 +24,6 @@
 //
 // open.go connects the node with its other parts: package storage owns the data directory, package membership
 // forms and changes the cluster, and package transport connects the nodes. docs/concepts/design.md gives an overview.
+//
+// Unstable: the Go API of this package may change in any release.
 package cluster

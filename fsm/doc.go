@@ -43,4 +43,6 @@
 // Any change of behavior needs a new version, or nodes diverge during a rolling upgrade. See [NewestVersion].
 //
 // The scenarios in testdata show the rules by example. Start with testdata/queue.txt.
+//
+// Unstable: the Go API of this package may change in any release.
 package fsm

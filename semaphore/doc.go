@@ -26,4 +26,6 @@
 // Requests are plain values, such as [Acquire] and [Release]. The server validates their arguments, so a
 // backend checks only what depends on the semaphore's state. A backend takes a batch of requests at once, so a
 // pipeline of commands costs one round trip.
+//
+// Unstable: the Go API of this package may change in any release.
 package semaphore

@@ -39,4 +39,6 @@
 //
 // Add an entry to the table in its cmd_*.go file, or to package command if the backend executes it. Then add a transcript to
 // testdata, and run "make generate".
+//
+// Unstable: the Go API of this package may change in any release.
 package server

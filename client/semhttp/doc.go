@@ -19,4 +19,6 @@
 //
 // To limit a service without changing its code, use "semctl proxy", which is built on this package. To limit the requests
 // that a program sends, make them inside [client.Client.Do].
+//
+// Unstable: the Go API of this package may change in any release.
 package semhttp
