@@ -53,10 +53,11 @@ MODULE_FILES = $(shell find . \( -name '.?*' -o -name node_modules -o -name test
 
 .PHONY: lint
 lint: ## Lint every Go module, and check go.mod and the generated codecs
+	@tools/install-pinned golangci-lint
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "These files need gofmt:"; echo "$$files"; exit 1; fi
 	@for module in $(sort $(dir $(MODULE_FILES))); do \
 	  echo "== $$module"; \
-	  (cd $$module && $(GO) vet ./... && $(TOOL) golangci-lint run ./...) || exit; \
+	  (cd $$module && $(GO) vet ./... && golangci-lint run ./...) || exit; \
 	done
 	$(GO) mod verify
 	$(GO) mod tidy -diff
