@@ -25,7 +25,8 @@
 //	cutoff    The node cannot reach its peers.
 //	killed    The node is gone.
 //
-// The three tests with thousands of waiters run one driver at a time. Pull requests skip them with -short.
+// The three tests with thousands of waiters run one driver at a time. Pull requests skip them with -short, which also
+// runs every other test only in the first of its modes.
 //
 // # Commands
 //

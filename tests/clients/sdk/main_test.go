@@ -121,6 +121,9 @@ func runAlone(t *testing.T, s setup, test func(*fixture)) {
 				f.awaitNothingLeft()
 			})
 		}
+		if testing.Short() {
+			return // the other modes run nightly
+		}
 	}
 }
 
