@@ -228,25 +228,28 @@ bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine
 	$(GO) -C bench build -o ../.cache/bench/bench .
 	.cache/bench/bench $(ARGS)
 
-# The short suites come first, so that their failures show early.
+# The short suites come first, so that their failures show early. A failure does not stop the later steps.
 .PHONY: nightly
 nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
-	$(MAKE) test PKG=./redisbackend/internal/script ARGS='-model-seeds=1000 -recipe-seeds=200'
-	$(MAKE) test-redis-clients ARGS=-all
-	$(MAKE) test-valkey
-	$(MAKE) test-image
-	$(MAKE) test-release
-	$(MAKE) bench ARGS=-quick
-	$(MAKE) test-spin SIZE=long
-	$(MAKE) fuzz
-	$(MAKE) track-record
-	$(MAKE) test-sdk
-	$(MAKE) test-sdk MODES=frozen,cutoff,killed
-	$(MAKE) fencing FOR=5m
-	$(MAKE) crash-loop
-	$(MAKE) chaos NODES=3
-	$(MAKE) chaos NODES=5
-	$(MAKE) noisy
+	@failed=; \
+	step() { echo "== make $$* (after $${SECONDS}s)"; $(MAKE) "$$@" || failed+=$$'\n'"  make $$*"; }; \
+	step test PKG=./redisbackend/internal/script ARGS='-model-seeds=1000 -recipe-seeds=200'; \
+	step test-redis-clients ARGS=-all; \
+	step test-valkey; \
+	step test-image; \
+	step test-release; \
+	step bench ARGS=-quick; \
+	step test-spin SIZE=long; \
+	step fuzz; \
+	step track-record; \
+	step test-sdk; \
+	step test-sdk MODES=frozen,cutoff,killed; \
+	step fencing FOR=5m; \
+	step crash-loop; \
+	step chaos NODES=3; \
+	step chaos NODES=5; \
+	step noisy; \
+	if [ -n "$$failed" ]; then echo "These steps failed:$$failed"; exit 1; fi
 
 ##@ More: the console, the site and releases
 
