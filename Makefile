@@ -11,6 +11,10 @@ LDFLAGS     := -s -w -X github.com/semserver/semserver/internal/version.release=
 
 export PATH := $(CURDIR)/.cache/bin:$(PATH)
 
+# Builds, tests and linters use the same settings, so that Go compiles each package only once. The race detector needs cgo.
+export CGO_ENABLED := $(if $(RACE),1,0)
+export GOFLAGS     := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+
 # RACE=1 turns on the race detector.
 GO_TEST := $(GO) test -timeout 20m
 ifdef RACE
@@ -186,7 +190,7 @@ chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
 
 .PHONY: crash-loop
 crash-loop: ## Repeatedly kill a node under load (ROUNDS=200)
-	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests/faults
+	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) CGO_ENABLED=1 $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests/faults
 
 .PHONY: noisy
 noisy: redis ## Run greedy clients beside one that renews a lease (FOR=10s NODES=1 IDLE=yes CGROUP=DIR ARGS='-run /listings')

@@ -44,7 +44,7 @@ func build(t testing.TB, dir string, race bool) string {
 // compile brings the binary in .cache/tests up to date. If another test process has just done that, go build has
 // nothing to do.
 func (tg target) compile() (binary string, err error) {
-	root, err := repositoryRoot()
+	root, err := RepositoryRoot()
 	if err != nil {
 		return "", err
 	}
@@ -111,7 +111,8 @@ func dependOnSources(root string) error {
 	})
 }
 
-var repositoryRoot = sync.OnceValues(func() (string, error) {
+// RepositoryRoot returns the directory of the go.mod to which the test belongs.
+var RepositoryRoot = sync.OnceValues(func() (string, error) {
 	goMod, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		return "", fmt.Errorf("find the repository: %w", err)
@@ -128,7 +129,7 @@ func testHasRaceDetector() bool {
 // races in dependencies, and does not sleep for a second before it exits.
 func raceOptions(t testing.TB) string {
 	t.Helper()
-	root, err := repositoryRoot()
+	root, err := RepositoryRoot()
 	if err != nil {
 		t.Fatal(err)
 	}

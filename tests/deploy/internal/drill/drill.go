@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -33,8 +32,11 @@ const (
 
 // Path returns the absolute path of a file of the repository.
 func Path(name string) string {
-	_, thisFile, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(thisFile), "../../../..", name)
+	root, err := testserver.RepositoryRoot()
+	if err != nil {
+		panic(err)
+	}
+	return filepath.Join(root, name)
 }
 
 // Output returns the standard output of a command. The error includes its standard error.
