@@ -166,6 +166,9 @@ func (h *herd) start(ctx context.Context, number int, stderr *bytes.Buffer) (*ex
 		return nil, err
 	}
 	args := slices.Concat(h.guard, []string{self, "-load", h.database.url(number)})
+	if end := slices.Index(h.guard, "--"); end >= 0 {
+		args = slices.Insert(args, end, "--label", fmt.Sprint("pod-", number)) // its name in the console
+	}
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Stdin = h.gate
 	cmd.Stderr = stderr
