@@ -18,7 +18,7 @@ var (
 // Errors that are specific to semserver.
 var (
 	errMaxClients  = semaphore.Errorf(semaphore.CodeMaxClients, "max number of clients reached")
-	errTLSRequired = semaphore.Errorf("DENIED", "this port requires TLS; enable it in the client, as in redis-cli --tls")
+	errTLSRequired = semaphore.Errorf("DENIED", "this port requires TLS; enable it in the client, as with semctl --tls or a rediss:// address")
 	errNoMembers   = errorf("SEM.NODE is only available in cluster mode")
 
 	errMaxUserClients  = semaphore.Errorf(semaphore.CodeMaxClients, "this user has reached its share of --max-clients")

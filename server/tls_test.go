@@ -79,7 +79,7 @@ func TestPlaintextClientGetsErrorForEveryCommand(t *testing.T) {
 		c.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	})
 	r.clientTLS = nil
-	const want = "-DENIED this port requires TLS; enable it in the client, as in redis-cli --tls\r\n"
+	const want = "-DENIED this port requires TLS; enable it in the client, as with semctl --tls or a rediss:// address\r\n"
 	c := r.dial(t)
 	for _, words := range []string{"HELLO 2", "AUTH sesame", "PING", "SEM.ACQUIRE k CAPACITY 1", "nonsense"} {
 		c.send(words).want(want)

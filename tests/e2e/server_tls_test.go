@@ -90,3 +90,18 @@ func TestServerReloadsCertificates(t *testing.T) {
 		t.Errorf("a client of the old CA: got %v, want its certificate rejected", err)
 	}
 }
+
+func TestSemctlVerifiesTheServerAndNamesItsTLSFlags(t *testing.T) {
+	t.Parallel()
+	files := testutil.NewAuthority(t).Issue(t, "localhost")
+	foreign := testutil.NewAuthority(t).Issue(t, "localhost")
+	byIP := testserver.Start(t, tlsFlags(files)...).Addr
+	byName := strings.Replace(byIP, "127.0.0.1", "localhost", 1)
+
+	command(t, byName, "semctl list").start().wantExit(1).awaitOutput("semctl --tls")
+	command(t, byName, "semctl list --tls").start().wantExit(1).awaitOutput("--tls-ca or SEMCTL_TLS_CA")
+	command(t, byName, "semctl list --tls-ca $0", foreign.Authority).start().wantExit(1).awaitOutput("unknown authority")
+	command(t, byIP, "semctl list --tls-ca $0", files.Authority).start().wantExit(1).awaitOutput("certificate for 127.0.0.1")
+	command(t, byName, "env SEMCTL_TLS_CA=$0 semctl list", files.Authority).start().wantExit(0)
+	command(t, byName, `bash -c 'semctl list --tls-ca <(cat $0)' $0`, files.Authority).start().wantExit(0)
+}
