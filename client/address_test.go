@@ -118,3 +118,10 @@ func TestTLSFailureIsARejection(t *testing.T) {
 		wantEqual(t, fmt.Sprintf("%s: isRejection(%v)", c.name, err), isRejection(err), c.rejected)
 	}
 }
+
+func TestUnusableCAFileIsInvalid(t *testing.T) {
+	for _, path := range []string{"missing.pem", "address_test.go"} {
+		_, err := New(Config{CAFile: path})
+		wantErr(t, err, ErrInvalid)
+	}
+}

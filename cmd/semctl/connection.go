@@ -102,6 +102,9 @@ func (c *connectionFlags) config() (cfg client.Config, err error) {
 	if c.useTLS || c.tlsCA != "" || c.tlsCert != "" {
 		cfg.TLS, err = c.tlsConfig()
 	}
+	if info, err := os.Stat(c.tlsCA); err == nil && info.Mode().IsRegular() {
+		cfg.CAFile = c.tlsCA // unlike a pipe, it can be read again for each connection
+	}
 	return cfg, err
 }
 
@@ -187,13 +190,9 @@ func (c *connectionFlags) tlsConfig() (*tls.Config, error) {
 
 // readCertPool reads the CA certificates in the file that a flag names.
 func readCertPool(flag, path string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(path)
+	pool, err := (&resp.CAFile{Path: path}).Read()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s: %s contains no PEM certificate", flag, path)
 	}
 	return pool, nil
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,6 +19,7 @@ const DialTimeout = 2 * time.Second
 // Dialer opens authenticated RESP2 connections. The zero value uses neither TLS nor a password.
 type Dialer struct {
 	TLS          *tls.Config // ignored for Unix sockets
+	CAFile       *CAFile     // makes For enable TLS, and replaces TLS.RootCAs; one Read must have succeeded
 	Username     string      // empty for the default user
 	Password     string
 	PasswordFile string // replaces Password; read for each connection
@@ -33,7 +36,7 @@ func (d Dialer) For(address Address) Dialer {
 		d.Password = address.Password
 		d.PasswordFile = ""
 	}
-	if address.TLS && d.TLS == nil {
+	if (address.TLS || d.CAFile != nil) && d.TLS == nil {
 		d.TLS = &tls.Config{}
 	}
 	if d.TLS != nil && d.TLS.ServerName == "" {
@@ -55,6 +58,26 @@ func ReadPassword(path string) (string, error) {
 		return "", fmt.Errorf("the first line of the password file %s is empty", path)
 	}
 	return line, nil
+}
+
+// CAFile is a PEM file with the certificates of the trusted CAs. It is safe for concurrent use.
+type CAFile struct {
+	Path string
+	last atomic.Pointer[x509.CertPool]
+}
+
+// Read reads the file. With an error, it returns the result of the last call that succeeded.
+func (f *CAFile) Read() (*x509.CertPool, error) {
+	pem, err := os.ReadFile(f.Path)
+	if err != nil {
+		return f.last.Load(), err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(pem) {
+		return f.last.Load(), fmt.Errorf("%s contains no PEM certificate", f.Path)
+	}
+	f.last.Store(pool)
+	return pool, nil
 }
 
 // Dial connects to host:port, or to a Unix socket if addr starts with a slash.
@@ -96,6 +119,10 @@ func (d Dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	tcp := &net.Dialer{ // package net sets TCP_NODELAY
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 2},
+	}
+	if d.CAFile != nil {
+		d.TLS = d.TLS.Clone()
+		d.TLS.RootCAs, _ = d.CAFile.Read() // an unusable file is probably being replaced right now
 	}
 	if d.TLS != nil {
 		return (&tls.Dialer{NetDialer: tcp, Config: d.TLS}).DialContext(ctx, "tcp", addr)

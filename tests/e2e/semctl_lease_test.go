@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -253,19 +254,24 @@ func TestSemctlGracePeriodAndReasonWhenPermitEnds(t *testing.T) {
 	}
 }
 
-func TestSemctlRenewalUsesRotatedClientCertificate(t *testing.T) {
+func TestSemctlRenewalUsesRotatedCertificateAndCA(t *testing.T) {
 	t.Parallel()
-	serverCert, clientCert := testutil.NewAuthority(t).Issue(t, "127.0.0.1"), testutil.NewAuthority(t).Issue(t, "me")
+	files := testutil.NewAuthority(t).Issue(t, "127.0.0.1") // for both sides
 	addr := testserver.FreeAddr(t)
-	s := startJobServer(t, "--tls-listen", addr, "--tls-cert", serverCert.Certificate, "--tls-key", serverCert.Key,
-		"--tls-client-ca", clientCert.Authority)
+	s := startJobServer(t, "--tls-listen", addr, "--tls-cert", files.Certificate, "--tls-key", files.Key,
+		"--tls-client-ca", files.Authority)
 	network := startRelay(t, addr)
-	flags := fmt.Sprintf("--lease 6s --tls-ca %s --tls-cert %s --tls-key %s", serverCert.Authority, clientCert.Certificate, clientCert.Key)
+	flags := fmt.Sprintf("--lease 6s --tls-ca %s --tls-cert %s --tls-key %s", files.Authority, files.Certificate, files.Key)
 	p := job(t, network.Addr, flags, untilDone).start()
 	p.readPID("pid")
 
-	testutil.NewAuthority(t).IssueAs(t, filepath.Dir(clientCert.Key), func(*x509.Certificate) {}, "me")
-	s.AwaitLog("reloaded")
+	testutil.NewAuthority(t).IssueAs(t, filepath.Dir(files.Key), func(*x509.Certificate) {}, "127.0.0.1")
+	s.AwaitLog("clients reloaded")
+	network.Break()
+	s.await("renewals", s.info()["renewals"]+2)
+
+	// Without the file, the latest CA stays in force.
+	noError(t, os.Remove(files.Authority))
 	network.Break()
 	s.await("renewals", s.info()["renewals"]+2)
 	p.finish()

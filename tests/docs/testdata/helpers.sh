@@ -87,11 +87,11 @@ start_server() {
 
 # restart_server starts semserver again with its data, after `stop 7360` or restart_server_with_tls.
 restart_server() {
-  unset SEMCTL_TLS_CA
+  unset SEMCTL_TLS_CA SEMCTL_TLS_CERT SEMCTL_TLS_KEY
   serve 7360 semserver
 }
 
-# restart_server_with_tls serves TLS under the names sem-1 to sem-3. Only the user "app" can acquire. It writes the
+# restart_server_with_tls FLAG... serves TLS under the names sem-1 to sem-3. Only the user "app" can acquire. It writes the
 # files that a client needs, ca.pem and password.
 restart_server_with_tls() {
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=semserver \
@@ -99,7 +99,14 @@ restart_server_with_tls() {
   echo password >password
   printf '%s\n' 'user app on >password ~* +@all' 'user default on nopass ~* +@connection +@read' >users.acl
   export SEMCTL_TLS_CA=$PWD/ca.pem
-  serve 7360 semserver --tls-cert ca.pem --tls-key server.key --acl-file users.acl
+  serve 7360 semserver --tls-cert ca.pem --tls-key server.key --acl-file users.acl "$@"
+}
+
+# restart_server_with_client_certificates also requires a certificate, which it writes to client.pem and client.key.
+restart_server_with_client_certificates() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=app -keyout client.key -out client.pem
+  export SEMCTL_TLS_CERT=$PWD/client.pem SEMCTL_TLS_KEY=$PWD/client.key
+  restart_server_with_tls --tls-client-ca client.pem
 }
 
 # Logins

@@ -5,8 +5,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log"
@@ -82,18 +80,11 @@ func newClient(args arguments) (*client.Client, error) {
 		Username:     args["user"],
 		Password:     args["password"],
 		PasswordFile: args["passwordfile"],
+		CAFile:       args["ca"],
 		RetryTimeout: args.duration("retry"),
 	}
 	if args.has("addrs") {
 		config.Addrs = strings.Split(args["addrs"], ",")
-	}
-	if args.has("ca") {
-		pem, err := os.ReadFile(args["ca"])
-		if err != nil {
-			return nil, err
-		}
-		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
-		config.TLS.RootCAs.AppendCertsFromPEM(pem)
 	}
 	return client.New(config)
 }

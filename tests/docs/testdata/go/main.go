@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +23,7 @@ var (
 	_ = http.Get
 	_ = io.Copy
 	_ time.Duration
+	_ tls.Config
 )
 
 func main() {
