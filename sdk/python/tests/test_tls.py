@@ -1,6 +1,7 @@
 """TLS, with the certificates that the security guide tells users to create."""
 
 import re
+import shutil
 import socket
 import ssl
 import subprocess
@@ -51,6 +52,17 @@ def assert_rejected(client, message):
 @pytest.mark.parametrize("host", ["localhost", "127.0.0.1"])
 def test_certificates_of_the_guide_are_accepted(tls_port, files, host):
     assert_works(Client(f"rediss://{host}:{tls_port}", **files))
+
+
+def test_replaced_files_are_used_at_once(tls_port, directory, files, tmp_path):
+    paths = {option: tmp_path / option for option in files}
+    for path, wrong in zip(paths.values(), ["client.pem", "ca.pem", "ca.key"], strict=True):
+        shutil.copy(directory / wrong, path)
+    client = Client(f"rediss://localhost:{tls_port}", **paths)
+
+    for option, path in paths.items():
+        shutil.copy(files[option], path)
+    assert_works(client)
 
 
 def test_strict_context_accepts_them(tls_port, files):
