@@ -16,7 +16,7 @@ export interface ClientOptions {
   password?: string | undefined;
   /** A file whose first line is the password. It is read for each connection. Default: `$SEMSERVER_PASSWORD_FILE`. */
   passwordFile?: string | undefined;
-  /** Enables TLS for all addresses. */
+  /** Enables TLS for all addresses. It is read for each connection, so a getter can return a renewed certificate. */
   tls?: ConnectionOptions | undefined;
 }
 

@@ -106,7 +106,11 @@ const commands = {
         username: args.user,
         password: args.password,
         passwordFile: args.passwordfile,
-        tls: args.ca && { ca: readFileSync(args.ca) },
+        tls: args.ca && {
+          get ca() {
+            return readFileSync(args.ca);
+          },
+        },
       });
       clients.set(id, client);
     });

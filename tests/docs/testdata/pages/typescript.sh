@@ -8,3 +8,14 @@ enter_project() {
   cd "$SCRATCH/project" || return
   echo '{}' >package.json
 }
+
+# put_outdated_certificates_in_place changes to a directory with files that the server does not accept. Those that it
+# accepts are in renewed/. `cd -` returns.
+put_outdated_certificates_in_place() {
+  mkdir -p "$SCRATCH/tls/renewed"
+  cp password "$SCRATCH/tls"
+  cp ca.pem client.pem client.key "$SCRATCH/tls/renewed"
+  cd "$SCRATCH/tls" || return
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=old -keyout client.key -out client.pem
+  cp client.pem ca.pem
+}
