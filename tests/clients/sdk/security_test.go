@@ -118,6 +118,39 @@ func TestTLSServerName(t *testing.T) {
 	})
 }
 
+func TestCAFileIsReadForEachConnection(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		serveTLS := func(files testutil.CertFiles) string {
+			certificate, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
+			f.must(err)
+			config := &tls.Config{Certificates: []tls.Certificate{certificate}}
+			return f.serve(tls.NewListener(f.listen("tcp", "127.0.0.1:0"), config), f.addrs[0]).Addr
+		}
+		nextCA := testutil.NewAuthority(f.T)
+		old := testutil.NewAuthority(f.T).Issue(f.T, "127.0.0.1")
+		next := nextCA.Issue(f.T, "127.0.0.1")
+
+		// In the end, each client meets a server that it must reject: one of the old CA, or one with another name.
+		for _, impostor := range []testutil.CertFiles{old, nextCA.Issue(f.T, "other.example")} {
+			file := filepath.Join(f.TempDir(), "ca.pem")
+			f.must(os.Symlink(old.Authority, file))
+			network := f.serve(f.listen("tcp", "127.0.0.1:0"), serveTLS(old))
+			c := f.client("addrs=rediss://"+network.Addr, "ca="+file)
+			c.hold("s", "capacity=1").finish()
+
+			f.must(os.Remove(file))
+			f.must(os.Symlink(next.Authority, file))
+			network.SetTargets(serveTLS(next))
+			network.Break()
+			c.hold("s").finish()
+
+			network.SetTargets(serveTLS(impostor))
+			network.Break()
+			wantMisconfigured(c, "certificate")
+		}
+	})
+}
+
 func TestLoginFromConstructor(t *testing.T) {
 	run(t, commonModes.withLogin(t), func(f *fixture) {
 		f.setCapacity("s", 1)

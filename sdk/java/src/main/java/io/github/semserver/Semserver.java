@@ -1,15 +1,16 @@
 package io.github.semserver;
 
-import java.io.IOException;
 import java.nio.file.Path;
-import java.security.GeneralSecurityException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Function;
+import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 
 /**
@@ -212,7 +213,7 @@ public final class Semserver implements AutoCloseable {
         private String username = "";
         private String password = "";
         private Path passwordFile;
-        private SSLContext sslContext;
+        private Supplier<SSLContext> sslContext = () -> null;
         private long retryTimeout = 10_000;
 
         private Builder() {}
@@ -254,21 +255,47 @@ public final class Semserver implements AutoCloseable {
 
         /** Sets the keys and the trust for {@code rediss://} addresses; by default {@link SSLContext#getDefault}. */
         public Builder sslContext(SSLContext sslContext) {
-            this.sslContext = Objects.requireNonNull(sslContext, "sslContext");
-            return this;
+            Objects.requireNonNull(sslContext, "sslContext");
+            return sslContext(() -> sslContext);
         }
 
         /**
-         * Sets an {@link #sslContext} that trusts only the certificates in this PEM file.
+         * Like {@link #sslContext(SSLContext)}, for certificates that are renewed. The loader is called now, and again
+         * for each connection. If a later call throws, the client keeps the last context.
+         *
+         * @throws IllegalArgumentException if the first call throws
+         */
+        public Builder sslContext(Callable<SSLContext> loader) {
+            return loadSslContext(loader, "cannot load the SSLContext");
+        }
+
+        /**
+         * Sets an {@link #sslContext(Callable)} that trusts only the certificates in this PEM file. It is read again
+         * for each connection.
          *
          * @throws IllegalArgumentException if the file cannot be read, or has no certificates
          */
         public Builder trustedCertificates(Path pemFile) {
+            return loadSslContext(() -> TlsTransport.trusting(pemFile), "cannot read certificates from " + pemFile);
+        }
+
+        private Builder loadSslContext(Callable<SSLContext> loader, String problem) {
+            var last = new AtomicReference<SSLContext>();
             try {
-                return sslContext(TlsTransport.trusting(pemFile));
-            } catch (IOException | GeneralSecurityException e) {
-                throw new IllegalArgumentException("cannot read certificates from " + pemFile, e);
+                last.set(Objects.requireNonNull(loader.call()));
+            } catch (Exception e) {
+                throw new IllegalArgumentException(problem, e);
             }
+
+            sslContext = () -> {
+                try {
+                    last.set(Objects.requireNonNull(loader.call()));
+                } catch (Exception e) {
+                    // The files are probably being replaced right now.
+                }
+                return last.get();
+            };
+            return this;
         }
 
         /** Sets how long all servers may fail before requests get {@link UnavailableException}; by default 10 s. */

@@ -66,7 +66,7 @@ class ThreadShortageTest extends TestWithServer {
     void searchForAServerGoesOn() throws Exception {
         var loop = new EventLoop();
         var events = new Events();
-        var dialer = new Dialer(Address.parseList(server.address()).get(0), null, null);
+        var dialer = new Dialer(Address.parseList(server.address()).get(0), null, () -> null);
         var failover = new Failover(loop, task -> newThread(task).start(), List.of(dialer), 0, events);
         loop.start(failover::flush);
 
