@@ -27,6 +27,12 @@ async def fetch(_):
     work()
 
 
+async def hang():
+    import asyncio
+
+    await asyncio.Event().wait()
+
+
 def warm_cache():
     work()
 
