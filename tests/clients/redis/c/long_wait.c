@@ -48,11 +48,11 @@ static outcome wait_long(struct scenario *s, struct queue *l)
 	pthread_t thread;
 	CHECK(s, pthread_create(&thread, NULL, wait_in_queue, &patient) == 0, "no thread");
 	bool was_queued = until(has_waited_long, l);
-	release(l->c, l->key, "owner");
+	number(l->c, "SEM.RELEASE %s owner", l->key);
 	pthread_join(thread, NULL);
 	redisFree(patient.c);
 	CHECK(s, was_queued && patient.grant.token > 0, "a long wait without a timeout: want a grant");
-	CHECK(s, release(l->c, l->key, "patient") == 1, "release: want 1");
+	CHECK(s, number(l->c, "SEM.RELEASE %s patient", l->key) == 1, "release: want 1");
 	return OK;
 }
 

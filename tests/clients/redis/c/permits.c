@@ -43,9 +43,9 @@ long long renew(redisContext *c, const char *key, const char *holder, long long 
 	return lease;
 }
 
-long long release(redisContext *c, const char *key, const char *holder)
+long long release(redisContext *c, const char *key, const char *holder, long long token)
 {
-	redisReply *reply = redisCommand(c, "SEM.RELEASE %s %s", key, holder);
+	redisReply *reply = redisCommand(c, "SEM.RELEASE %s %s TOKEN %lld", key, holder, token);
 	if (reply == NULL) return -1;
 	long long released = reply->type == REDIS_REPLY_INTEGER ? reply->integer : -1; // 0 if it was no longer held
 	freeReplyObject(reply);

@@ -29,7 +29,7 @@ static outcome speaks(struct scenario *s, redisContext *c, int resp, const char 
 	CHECK(s, answers(c, "OK", "SEM.CREATE %s 1", key), "CREATE: want OK");
 	CHECK(s, acquire(c, key, "one", &one) == 0 && one.token > 0, "acquire: want a grant");
 	CHECK(s, acquire(c, key, "two", &two) == 0 && two.token == 0, "acquire of none left: want null");
-	CHECK(s, release(c, key, "one") == 1, "release: want 1");
+	CHECK(s, number(c, "SEM.RELEASE %s one", key) == 1, "release: want 1");
 
 	redisReply *info = redisCommand(c, "SEM.INFO %s", key);
 	CHECK(s, info != NULL, "%s", c->errstr);
@@ -66,7 +66,7 @@ static outcome errors(struct scenario *s)
 	CHECK(s, answers(s->c, "ERR ", "SEM.ACQUIRE %s LEASE x", e), "a wrong argument: want ERR");
 	CHECK(s, answers(s->c, "ERR unknown command", "SEM.NOSUCH %s", e), "unknown command: want ERR");
 	CHECK(s, answers(s->c, "CONFLICT ", "SEM.ACQUIRE %s HOLDER e PERMITS 2", e), "another number of permits: want CONFLICT");
-	CHECK(s, release(s->c, e, "e") == 1, "release: want 1");
+	CHECK(s, number(s->c, "SEM.RELEASE %s e", e) == 1, "release: want 1");
 	return say(s, OK, "REDIS_REPLY_ERROR, whose str begins with the code");
 }
 

@@ -27,7 +27,7 @@ struct grant {
 int acquire(redisContext *c, const char *key, const char *holder, struct grant *grant);
 int acquire_waiting(redisContext *c, const char *key, const char *holder, int wait_ms, struct grant *grant);
 long long renew(redisContext *c, const char *key, const char *holder, long long token);
-long long release(redisContext *c, const char *key, const char *holder);
+long long release(redisContext *c, const char *key, const char *holder, long long token);
 
 /* helpers.c */
 const char *variable(const char *name);

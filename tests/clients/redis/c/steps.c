@@ -29,7 +29,7 @@ outcome acquires(struct scenario *s)
 		     slots->element[0]->elements == 2 && slots->element[0]->element[1]->integer == 0;
 	freeReplyObject(r);
 	CHECK(s, right, "grant: want a token, and the slots [[0, 0]]");
-	CHECK(s, release(s->c, a, "slots") == 1, "release: want 1");
+	CHECK(s, number(s->c, "SEM.RELEASE %s slots", a) == 1, "release: want 1");
 
 	struct grant first, none;
 	CHECK(s, acquire(s->c, a, "first", &first) == 0, "acquire: %s", s->c->errstr);
@@ -59,7 +59,7 @@ outcome waits(struct scenario *s)
 	pthread_t thread;
 	CHECK(s, pthread_create(&thread, NULL, wait_in_queue, &second) == 0, "no thread");
 	bool was_queued = until(is_queued, &(struct place){s->c, "second"});
-	long long released = release(s->c, a, "first");
+	long long released = number(s->c, "SEM.RELEASE %s first", a);
 	pthread_join(thread, NULL);
 	redisFree(second.c);
 	CHECK(s, was_queued, "the second was never queued");
@@ -88,7 +88,8 @@ outcome renews(struct scenario *s)
 
 outcome releases_twice(struct scenario *s)
 {
-	long long first = release(s->c, a, "second"), again = release(s->c, a, "second");
+	CHECK(s, release(s->c, a, "second", s->second - 1) == 0, "release with an old token: want 0");
+	long long first = release(s->c, a, "second", s->second), again = release(s->c, a, "second", s->second);
 	CHECK(s, first == 1 && again == 0, "got %lld and %lld, want 1 and 0", first, again);
 	return OK;
 }
@@ -130,7 +131,7 @@ outcome transaction(struct scenario *s)
 		     strcmp(both->element[0]->element[0]->str, "tx") == 0 && strcmp(both->element[1]->element[0]->str, "ty") == 0;
 	freeReplyObject(both);
 	CHECK(s, right, "EXEC: want grants to tx and ty");
-	CHECK(s, release(s->c, x, "tx") == 1 && release(s->c, y, "ty") == 1, "release: want 1 and 1");
+	CHECK(s, number(s->c, "SEM.RELEASE %s tx", x) == 1 && number(s->c, "SEM.RELEASE %s ty", y) == 1, "release: want 1 and 1");
 	return OK;
 }
 

@@ -73,7 +73,7 @@ class Scenario {
     check('lease', (await client.acquire(key, 'one')).lease, 30_000);
     check('capacity', (await infoFields(client, key)).capacity, 8);
     check('SEM.INFO is a list', Array.isArray(await client.send('SEM.INFO', key)), resp === 2 || this.#library.flattens);
-    check('released', await client.release(key, 'one'), 1);
+    check('released', await client.send('SEM.RELEASE', key, 'one'), 1);
   }
 
   async #create() {
@@ -85,7 +85,7 @@ class Scenario {
     const grant = fields(await this.#client.send('SEM.ACQUIRE', this.#a, 'HOLDER', 'slots', 'LEASE', 60_000, 'DETAILS'));
     check('token is a positive integer', Number.isSafeInteger(grant.token) && grant.token > 0, true);
     check('slots', grant.slots, [[0, 0]]);
-    check('released', await this.#client.release(this.#a, 'slots'), 1);
+    check('released', await this.#client.send('SEM.RELEASE', this.#a, 'slots'), 1);
     const { token, slot, lease } = await this.#client.acquire(this.#a, 'first');
     check('token grows', token > grant.token, true);
     check('slot and lease', [slot, lease], [0, 30_000]);
@@ -96,7 +96,7 @@ class Scenario {
     const before = await this.#client.acquire(this.#a, 'first');
     const waiter = this.#client.acquireWaiting(this.#a, 'second', WAIT);
     await until('second is queued', async () => (await waited(this.#client, this.#a, 'second')) >= 0);
-    check('released', await this.#client.release(this.#a, 'first'), 1);
+    check('released', await this.#client.send('SEM.RELEASE', this.#a, 'first'), 1);
     this.#second = (await waiter).token;
     check('its token is greater', this.#second > before.token, true);
   }
@@ -111,8 +111,9 @@ class Scenario {
   }
 
   async #releaseTwice() {
-    check('first time', await this.#client.release(this.#a, 'second'), 1);
-    check('second time', await this.#client.release(this.#a, 'second'), 0);
+    check('with an old token', await this.#client.release(this.#a, 'second', this.#second - 1), 0);
+    check('first time', await this.#client.release(this.#a, 'second', this.#second), 1);
+    check('second time', await this.#client.release(this.#a, 'second', this.#second), 0);
   }
 
   async #pipeline() {
@@ -131,8 +132,8 @@ class Scenario {
     const [x, y] = [await this.#semaphore('x'), await this.#semaphore('y')];
     const both = await this.#client.transaction([['SEM.ACQUIRE', x, 'HOLDER', 'tx'], ['SEM.ACQUIRE', y, 'HOLDER', 'ty']]);
     check('holders', both.map((grant) => grant[0]), ['tx', 'ty']);
-    check('x released', await this.#client.release(x, 'tx'), 1);
-    check('y released', await this.#client.release(y, 'ty'), 1);
+    check('x released', await this.#client.send('SEM.RELEASE', x, 'tx'), 1);
+    check('y released', await this.#client.send('SEM.RELEASE', y, 'ty'), 1);
     return this.#library.words.transaction;
   }
 
@@ -154,7 +155,7 @@ class Scenario {
     await this.#refused('CONFLICT ', 'SEM.ACQUIRE', key, 'HOLDER', 'e', 'PERMITS', 2);
     await this.#refused('ERR LEASE ', 'SEM.ACQUIRE', key, 'LEASE', 'x');
     await this.#refused('ERR unknown command', 'SEM.NOSUCH', key);
-    await this.#client.release(key, 'e');
+    await this.#client.send('SEM.RELEASE', key, 'e');
     return this.#library.words.errors;
   }
 
@@ -192,10 +193,10 @@ class Scenario {
     // Retry with the same holder, as an application would.
     const again = ended ? this.#client.acquireWaiting(key, 'waiter', WAIT) : null;
     await until('the waiter is queued again', async () => (await waited(this.#client, key, 'waiter')) >= 0);
-    check('released', await this.#client.release(key, 'owner'), 1);
+    check('released', await this.#client.send('SEM.RELEASE', key, 'owner'), 1);
     if (again) await again;
     else await until('a grant', () => wait.settled);
-    check('released', await this.#client.release(key, 'waiter'), 1);
+    check('released', await this.#client.send('SEM.RELEASE', key, 'waiter'), 1);
     await other.close();
     const first = failures.length ? `${failures[0]} at first` : 'the next command works';
     return `${first}, it reconnects; a pending wait ${ended || 'is sent again'}`;

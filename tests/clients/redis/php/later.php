@@ -4,7 +4,6 @@
 declare(strict_types=1);
 
 require __DIR__ . '/helpers.php';
-require __DIR__ . '/permits.php';
 
 [, $key, $owner, $waiter, $ms] = $argv;
 $redis = connectTo('SEMSERVER_ADDR');
@@ -12,4 +11,4 @@ until("$waiter has waited", static function () use ($redis, $key, $waiter, $ms):
     $row = row($redis->rawCommand('SEM.WAITERS', $key), $waiter);
     return $row !== null && $row[2] >= (int) $ms;
 });
-check('released', release($redis, $key, $owner), 1);
+check('released', $redis->rawCommand('SEM.RELEASE', $key, $owner), 1);

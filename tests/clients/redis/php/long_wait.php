@@ -47,5 +47,5 @@ function waitLonger(Redis $owner, string $key): void
     $grant = acquireWaiting(connectTo('SEMSERVER_ADDR'), $key, 'patient', WAIT_MS);
     check('the other process succeeds', proc_close($later), 0);
     check('a grant', count($grant), 3);
-    check('released', release($owner, $key, 'patient'), 1);
+    check('released', $owner->rawCommand('SEM.RELEASE', $key, 'patient'), 1);
 }

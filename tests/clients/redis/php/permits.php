@@ -26,7 +26,7 @@ function acquireWaiting(Redis $redis, string $key, string $holder, int $wait): a
     return [$token, $slot, $lease];
 }
 
-/** Renews for 45 s. */
+/** Renews for 30 s. */
 function renew(Redis $redis, string $key, string $holder, int $token): int
 {
     $lease = $redis->rawCommand('SEM.RENEW', $key, $holder, 'LEASE', 30000, 'TOKEN', $token);
@@ -34,8 +34,8 @@ function renew(Redis $redis, string $key, string $holder, int $token): int
 }
 
 /** Releases the permit. */
-function release(Redis $redis, string $key, string $holder): int
+function release(Redis $redis, string $key, string $holder, int $token): int
 {
-    $released = $redis->rawCommand('SEM.RELEASE', $key, $holder); // 0 if it was no longer held
+    $released = $redis->rawCommand('SEM.RELEASE', $key, $holder, 'TOKEN', $token); // 0 if it was no longer held
     return $released;
 }

@@ -79,7 +79,7 @@ final class Scenario
         $grant = fields($this->redis->rawCommand('SEM.ACQUIRE', $key, 'HOLDER', 'slots', 'LEASE', 60000, 'DETAILS'));
         check('token is a positive integer', is_int($grant['token']) && $grant['token'] > 0, true);
         check('slots', $grant['slots'], [[0, 0]]);
-        check('released', release($this->redis, $key, 'slots'), 1);
+        check('released', $this->redis->rawCommand('SEM.RELEASE', $key, 'slots'), 1);
 
         [$token, $slot, $lease] = acquire($this->redis, $key, 'first');
         check('token grows', $token > $grant['token'], true);
@@ -116,8 +116,9 @@ final class Scenario
 
     private function releaseTwice(): string
     {
-        check('first time', release($this->redis, $this->key . 'a', 'second'), 1);
-        check('second time', release($this->redis, $this->key . 'a', 'second'), 0);
+        check('with an old token', release($this->redis, $this->key . 'a', 'second', $this->second - 1), 0);
+        check('first time', release($this->redis, $this->key . 'a', 'second', $this->second), 1);
+        check('second time', release($this->redis, $this->key . 'a', 'second', $this->second), 0);
         return '';
     }
 
@@ -149,8 +150,8 @@ final class Scenario
             ->rawCommand('SEM.ACQUIRE', $y, 'HOLDER', 'ty')
             ->exec();
         check('holders', array_column($both, 0), ['tx', 'ty']);
-        check('x released', release($this->redis, $x, 'tx'), 1);
-        check('y released', release($this->redis, $y, 'ty'), 1);
+        check('x released', $this->redis->rawCommand('SEM.RELEASE', $x, 'tx'), 1);
+        check('y released', $this->redis->rawCommand('SEM.RELEASE', $y, 'ty'), 1);
         return '';
     }
 
@@ -174,7 +175,7 @@ final class Scenario
         $this->refused('CONFLICT ', true, 'SEM.ACQUIRE', $key, 'HOLDER', 'e', 'PERMITS', 2);
         $this->refused('ERR ', false, 'SEM.ACQUIRE', $key, 'LEASE', 'x');
         $this->refused('ERR unknown command', false, 'SEM.NOSUCH', $key);
-        release($this->redis, $key, 'e');
+        $this->redis->rawCommand('SEM.RELEASE', $key, 'e');
         return 'RedisException, whose message begins with the code; but ERR is false, with the message in getLastError()';
     }
 

@@ -19,10 +19,10 @@ def long_wait(library, owner, one, other):
     patient = Background(library.acquire_waiting, one, "patient", WAIT)
     until("the default timeout has passed", lambda: (waited(owner, one, b"patient") or 0) > LONGER)
     until("the retry keeps its place", lambda: owner.send("SEM.POSITION", one, "impatient") == 1)
-    library.release(owner, one, "owner")
+    owner.send("SEM.RELEASE", one, "owner")
     for holder, waiter in (("impatient", impatient), ("patient", patient)):
         check("a grant", waiter.result() is not None, True)
-        check("released", library.release(owner, one, holder), 1)
+        check("released", owner.send("SEM.RELEASE", one, holder), 1)
     thrown, seconds = gives_up(library, owner, other)
     return (
         f"after socket_timeout (5 s) it reconnects, keeps its place and restarts "
@@ -39,7 +39,7 @@ def gives_up(library, owner, key):
     except Exception as error:  # the report names the exception type
         seconds = time.monotonic() - begin
         until("impatient has left the queue", lambda: info_fields(owner, key)["waiters"] == 0)
-        check("released", library.release(owner, key, "owner"), 1)
+        check("released", owner.send("SEM.RELEASE", key, "owner"), 1)
         check("in use", info_fields(owner, key)["in_use"], 0)
         return type(error).__name__, seconds
     raise AssertionError(f"a long WAIT: got {reply!r}, want the client to give up")

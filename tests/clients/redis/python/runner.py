@@ -58,7 +58,7 @@ class Scenario:
         check("acquire", self.library.acquire(client, key, "one")[2], 30_000)
         check("capacity", info_fields(client, key)["capacity"], 8)
         check("SEM.INFO is a map", isinstance(client.send("SEM.INFO", key), dict), resp == 3)
-        check("released", self.library.release(client, key, "one"), 1)
+        check("released", client.send("SEM.RELEASE", key, "one"), 1)
 
     def create(self):
         self.a = self.semaphore("a")
@@ -70,7 +70,7 @@ class Scenario:
         token = grant["token"]
         check("token is a positive integer", isinstance(token, int) and token > 0, True)
         check("slots", grant["slots"], [[0, 0]])
-        check("released", self.library.release(self.client, key, "slots"), 1)
+        check("released", self.client.send("SEM.RELEASE", key, "slots"), 1)
         after, slot, lease = self.library.acquire(self.client, key, "first")
         check("token grows", after > token, True)
         check("slot and lease", (slot, lease), (0, 30_000))
@@ -81,7 +81,7 @@ class Scenario:
         before, _, _ = self.library.acquire(self.client, key, "first")
         waiter = Background(self.library.acquire_waiting, key, "second", WAIT)
         until("second is queued", lambda: waited(self.client, key, b"second") is not None)
-        check("released", self.library.release(self.client, key, "first"), 1)
+        check("released", self.client.send("SEM.RELEASE", key, "first"), 1)
         self.second = waiter.result()[0]
         check("its token is greater", self.second > before, True)
 
@@ -93,8 +93,9 @@ class Scenario:
         check("lease with an old token", self.library.renew(self.client, self.a, "second", self.second - 1), 0)
 
     def release_twice(self):
-        check("first time", self.library.release(self.client, self.a, "second"), 1)
-        check("second time", self.library.release(self.client, self.a, "second"), 0)
+        check("with an old token", self.library.release(self.client, self.a, "second", self.second - 1), 0)
+        check("first time", self.library.release(self.client, self.a, "second", self.second), 1)
+        check("second time", self.library.release(self.client, self.a, "second", self.second), 0)
 
     def pipeline(self):
         key = self.semaphore("p")
@@ -110,8 +111,8 @@ class Scenario:
         x, y = self.semaphore("x"), self.semaphore("y")
         both = self.client.transaction([("SEM.ACQUIRE", x, "HOLDER", "tx"), ("SEM.ACQUIRE", y, "HOLDER", "ty")])
         check("holders", [grant[0] for grant in both], [b"tx", b"ty"])
-        check("x released", self.library.release(self.client, x, "tx"), 1)
-        check("y released", self.library.release(self.client, y, "ty"), 1)
+        check("x released", self.client.send("SEM.RELEASE", x, "tx"), 1)
+        check("y released", self.client.send("SEM.RELEASE", y, "ty"), 1)
         return "pipeline(), which is a transaction by default"
 
     def binary(self):
@@ -127,7 +128,7 @@ class Scenario:
         self.refused("CONFLICT ", "SEM.ACQUIRE", key, "HOLDER", "e", "PERMITS", 2)
         self.refused("LEASE ", "SEM.ACQUIRE", key, "LEASE", "x")
         self.refused("unknown command", "SEM.NOSUCH", key)
-        self.library.release(self.client, key, "e")
+        self.client.send("SEM.RELEASE", key, "e")
         return "ResponseError, whose text begins with the code, except that ERR is stripped"
 
     def refused(self, prefix, *words):

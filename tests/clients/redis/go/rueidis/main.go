@@ -110,6 +110,6 @@ func (c client) Renew(ctx context.Context, key, holder string, token int64) (int
 	return renew(ctx, c.Client, key, holder, fmt.Sprint(token))
 }
 
-func (c client) Release(ctx context.Context, key, holder string) (int64, error) {
-	return release(ctx, c.Client, key, holder)
+func (c client) Release(ctx context.Context, key, holder string, token int64) (int64, error) {
+	return release(ctx, c.Client, key, holder, fmt.Sprint(token))
 }

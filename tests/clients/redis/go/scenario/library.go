@@ -29,7 +29,7 @@ type Client interface {
 	// AcquireWaiting takes a wait in milliseconds, and returns nil on timeout.
 	AcquireWaiting(ctx context.Context, key, holder string, wait int64) (*Grant, error)
 	Renew(ctx context.Context, key, holder string, token int64) (int64, error)
-	Release(ctx context.Context, key, holder string) (int64, error)
+	Release(ctx context.Context, key, holder string, token int64) (int64, error)
 	Close()
 }
 

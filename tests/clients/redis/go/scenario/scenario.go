@@ -85,7 +85,7 @@ func (t *runner) take(c Client, key, holder string) *Grant {
 }
 
 func (t *runner) mustRelease(key, holder string) {
-	released, err := t.client.Release(t.ctx, key, holder)
+	released, err := t.client.Do(t.ctx, "SEM.RELEASE", key, holder)
 	Must(err)
 	Check(holder+" released", released, int64(1))
 }
@@ -110,7 +110,7 @@ func (t *runner) speaks(resp string, c Client) {
 	Check("capacity", InfoField(c, key, "capacity"), int64(8))
 	_, list := Send(c, "SEM.INFO", key).([]any)
 	Check("SEM.INFO is a list", list, resp == "resp=2")
-	released, err := c.Release(t.ctx, key, "one")
+	released, err := c.Do(t.ctx, "SEM.RELEASE", key, "one")
 	Must(err)
 	Check("released", released, int64(1))
 }
@@ -163,10 +163,14 @@ func (t *runner) renew() string {
 }
 
 func (t *runner) releaseTwice() string {
-	t.mustRelease(t.a, "second")
-	again, err := t.client.Release(t.ctx, t.a, "second")
-	Must(err)
-	Check("second time", again, int64(0))
+	release := func(token int64) int64 {
+		released, err := t.client.Release(t.ctx, t.a, "second", token)
+		Must(err)
+		return released
+	}
+	Check("with an old token", release(t.second-1), int64(0))
+	Check("first time", release(t.second), int64(1))
+	Check("second time", release(t.second), int64(0))
 	return ""
 }
 

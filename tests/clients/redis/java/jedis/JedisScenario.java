@@ -121,9 +121,9 @@ public final class JedisScenario implements Client {
     }
 
     @Override
-    public long release(String key, String holder) {
+    public long release(String key, String holder, long token) {
       ProtocolCommand release = () -> "SEM.RELEASE".getBytes();
-      long released = (Long) jedis.sendCommand(release, key, holder); // 0 if it was no longer held
+      long released = (Long) jedis.sendCommand(release, key, holder, "TOKEN", "" + token); // 0 if it was no longer held
       return released;
     }
 

@@ -157,10 +157,11 @@ public final class LettuceScenario implements Client {
     }
 
     @Override
-    public long release(String key, String holder) {
+    public long release(String key, String holder, long token) {
       ProtocolKeyword release = () -> "SEM.RELEASE".getBytes();
       long released = connection.sync().dispatch(release, new IntegerOutput<>(StringCodec.UTF8),
-          new CommandArgs<>(StringCodec.UTF8).addKey(key).addValue(holder)); // 0 if it was no longer held
+          new CommandArgs<>(StringCodec.UTF8).addKey(key).addValue(holder)
+              .add("TOKEN").add(token)); // 0 if it was no longer held
       return released;
     }
 

@@ -127,9 +127,9 @@ public final class RedissonScenario implements Client {
     }
 
     @Override
-    public long release(String key, String holder) {
+    public long release(String key, String holder, long token) {
       long released = connection.sync(StringCodec.INSTANCE, new RedisStrictCommand<Long>("SEM.RELEASE"),
-          key, holder); // 0 if it was no longer held
+          key, holder, "TOKEN", token); // 0 if it was no longer held
       return released;
     }
 

@@ -42,7 +42,7 @@ public interface Client {
     long renew(String key, String holder, long token) throws Exception;
 
     /** Releases the permit. Returns 0 if it was not held. */
-    long release(String key, String holder) throws Exception;
+    long release(String key, String holder, long token) throws Exception;
 
     /** Sends the commands in a pipeline and returns the replies. */
     List<?> pipeline(List<String[]> commands) throws Exception;

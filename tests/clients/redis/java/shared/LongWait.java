@@ -68,9 +68,9 @@ final class LongWait {
         var row = Text.row(owner.call("SEM.WAITERS", key), "patient");
         return row != null && (Long) row.get(2) > millis;
       });
-      owner.release(key, "owner");
+      owner.call("SEM.RELEASE", key, "owner");
       Scenario.check("holder", woken.get().holder(), "patient");
-      Scenario.check("released", patient.release(key, "patient"), 1L);
+      Scenario.check("released", patient.call("SEM.RELEASE", key, "patient"), 1L);
     }
   }
 

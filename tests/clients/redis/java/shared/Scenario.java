@@ -87,7 +87,7 @@ public final class Scenario {
       plain.call("SEM.CREATE", semaphore, "1");
       check("holder", plain.acquire(semaphore, "one").holder(), "one");
       check("none left", plain.acquire(semaphore, "two"), null);
-      check("released", plain.release(semaphore, "one"), 1L);
+      check("released", plain.call("SEM.RELEASE", semaphore, "one"), 1L);
     }
     return "";
   }
@@ -105,7 +105,7 @@ public final class Scenario {
     long token = (Long) Text.field(reply, "token");
     check("token is positive", token > 0, true);
     check("slots", Text.of(Text.field(reply, "slots")), "[[0, 0]]");
-    check("released", link.release(key + "a", "slots"), 1L);
+    check("released", link.call("SEM.RELEASE", key + "a", "slots"), 1L);
 
     Grant first = link.acquire(key + "a", "first");
     check("holder, slot, lease", first.holder() + first.slot() + first.lease(), "first030000");
@@ -119,7 +119,7 @@ public final class Scenario {
       CompletableFuture<Grant> woken = Later.of(() -> other.await(key + "a", "second", 20000));
       Later.until("the second is queued", () -> Text.row(link.call("SEM.WAITERS", key + "a"), "second") != null);
       long before = (Long) Text.row(link.call("SEM.HOLDERS", key + "a"), "first").get(1);
-      check("released", link.release(key + "a", "first"), 1L);
+      check("released", link.call("SEM.RELEASE", key + "a", "first"), 1L);
       second = woken.get();
       check("who waited", second.holder(), "second");
       check("its token is greater", second.token() > before, true);
@@ -139,8 +139,9 @@ public final class Scenario {
   }
 
   private String releaseTwice() throws Exception {
-    check("first time", link.release(key + "a", "second"), 1L);
-    check("second time", link.release(key + "a", "second"), 0L);
+    check("with an old token", link.release(key + "a", "second", second.token() - 1), 0L);
+    check("first time", link.release(key + "a", "second", second.token()), 1L);
+    check("second time", link.release(key + "a", "second", second.token()), 0L);
     return "";
   }
 
@@ -169,8 +170,8 @@ public final class Scenario {
     check("replies", both.size(), 2);
     check("first holder", Text.of(((List<?>) both.get(0)).get(0)), "tx");
     check("second holder", Text.of(((List<?>) both.get(1)).get(0)), "ty");
-    check("x released", link.release(key + "x", "tx"), 1L);
-    check("y released", link.release(key + "y", "ty"), 1L);
+    check("x released", link.call("SEM.RELEASE", key + "x", "tx"), 1L);
+    check("y released", link.call("SEM.RELEASE", key + "y", "ty"), 1L);
     return "";
   }
 
@@ -194,7 +195,7 @@ public final class Scenario {
     refused("ERR ", "SEM.ACQUIRE", key + "e", "LEASE", "x");
     refused("ERR unknown command", "SEM.NOSUCH", key + "e");
     refused("CONFLICT ", "SEM.ACQUIRE", key + "e", "HOLDER", "e", "PERMITS", "2");
-    link.release(key + "e", "e");
+    link.call("SEM.RELEASE", key + "e", "e");
     return kind + ", whose message begins with the code";
   }
 

@@ -125,8 +125,8 @@ public final class SpringScenario implements Client {
     }
 
     @Override
-    public long release(String key, String holder) {
-      long released = sem.callForInteger("SEM.RELEASE", key, holder); // 0 if it was no longer held
+    public long release(String key, String holder, long token) {
+      long released = sem.callForInteger("SEM.RELEASE", key, holder, "TOKEN", token); // 0 if it was no longer held
       return released;
     }
 

@@ -37,7 +37,7 @@ class Client {
 
   renew(key, holder, token) { return permits.renew(this.redis, key, holder, token); }
 
-  release(key, holder) { return permits.release(this.redis, key, holder); }
+  release(key, holder, token) { return permits.release(this.redis, key, holder, token); }
 
   async close() { this.redis.disconnect(); }
 }
@@ -65,9 +65,9 @@ async function longWait(owner, key) {
   await until('impatient has left the queue', async () => (await waited(owner, key, 'impatient')) < 0);
   const patient = owner.acquireWaiting(key, 'patient', WAIT);
   await until('the patient one waits longer', async () => (await waited(owner, key, 'patient')) > 2 * TIMEOUT);
-  await owner.release(key, 'owner');
+  await owner.send('SEM.RELEASE', key, 'owner');
   check('a grant', (await patient).lease, 30_000);
-  check('released', await owner.release(key, 'patient'), 1);
+  check('released', await owner.send('SEM.RELEASE', key, 'patient'), 1);
   return 'no timeout by default; with commandTimeout: rejects "Command timed out", the connection stays open and the waiter queued, '
     + 'until disconnect()';
 }

@@ -28,8 +28,8 @@ async function renew(client, key, holder, token) {
   return lease;
 }
 
-async function release(client, key, holder) {
-  const released = await client.sendCommand(['SEM.RELEASE', key, holder]); // 0 if it was no longer held
+async function release(client, key, holder, token) {
+  const released = await client.sendCommand(['SEM.RELEASE', key, holder, 'TOKEN', `${token}`]); // 0 if it was no longer held
   return released;
 }
 

@@ -34,7 +34,7 @@ class Client {
 
   renew(key, holder, token) { return permits.renew(this.redis, key, holder, token); }
 
-  release(key, holder) { return permits.release(this.redis, key, holder); }
+  release(key, holder, token) { return permits.release(this.redis, key, holder, token); }
 
   async close() { this.redis.destroy(); }
 }
@@ -74,9 +74,9 @@ async function longWait(owner, key) {
   await impatient.close();
   const patient = owner.acquireWaiting(key, 'patient', WAIT);
   await until('the patient one waits longer', async () => (await waited(owner, key, 'patient')) > TIMEOUT + 1000);
-  await owner.release(key, 'owner');
+  await owner.send('SEM.RELEASE', key, 'owner');
   check('a grant', (await patient).lease, 30_000);
-  check('released', await owner.release(key, 'patient'), 1);
+  check('released', await owner.send('SEM.RELEASE', key, 'patient'), 1);
   return `no timeout by default; with socketTimeout of ${TIMEOUT} ms: rejects ${error.constructor.name} after ${seconds} s, and the waiter `
     + 'leaves the queue with the connection';
 }

@@ -49,8 +49,8 @@ class Library:
     def renew(self, client, key, holder, token):
         return permits.renew(client.redis, key, holder, token)
 
-    def release(self, client, key, holder):
-        return permits.release(client.redis, key, holder)
+    def release(self, client, key, holder, token):
+        return permits.release(client.redis, key, holder, token)
 
 
 Scenario(Library()).run_all()

@@ -66,8 +66,8 @@ class Library:
     def renew(self, client, key, holder, token):
         return self.loop.do(permits.renew(client.redis, key, holder, token))
 
-    def release(self, client, key, holder):
-        return self.loop.do(permits.release(client.redis, key, holder))
+    def release(self, client, key, holder, token):
+        return self.loop.do(permits.release(client.redis, key, holder, token))
 
 
 Scenario(Library()).run_all()

@@ -104,3 +104,8 @@ pub fn info_field(con: &mut redis::Connection, key: &str, name: &str) -> Outcome
 pub fn ping(client: &Client) -> Outcome<String> {
     Ok(client.get_connection()?.ping()?)
 }
+
+/// Releases a holder's permit, whatever its token.
+pub fn evict(con: &mut redis::Connection, key: &str, holder: &str) -> redis::RedisResult<i64> {
+    redis::cmd("SEM.RELEASE").arg(key).arg(holder).query(con)
+}

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use redis::{AsyncConnectionConfig, Client, Cmd, Connection, RedisResult};
 
-use crate::helpers::{check, info_field, plain, until, until_async, waited, Outcome};
-use crate::permits::{acquire, release, wait, Grant};
+use crate::helpers::{check, evict, info_field, plain, until, until_async, waited, Outcome};
+use crate::permits::{acquire, wait, Grant};
 
 const WAIT: u64 = 120_000; // longer than any client timeout
 const LONGER: i64 = 1_500; // longer than the default response timeout
@@ -34,11 +34,11 @@ fn blocking(client: &Client, owner: &mut Connection, key: &str) -> Outcome<()> {
     std::thread::scope(|threads| {
         let woken = threads.spawn(|| wait(&mut con, key, "patient", WAIT));
         until("patient has waited long", || Ok(waited(owner, key, "patient")? > Some(LONGER)))?;
-        release(owner, key, "owner")?;
+        evict(owner, key, "owner")?;
         let grant = woken.join().map_err(|_| "the waiter panicked")??;
         check("holder", grant.map(|g| g.0), Some("patient".into()))
     })?;
-    check("released", release(owner, key, "patient")?, 1)
+    check("released", evict(owner, key, "patient")?, 1)
 }
 
 async fn multiplexed(client: &Client, owner: &mut Connection, key: &str) -> Outcome<Duration> {
@@ -58,9 +58,9 @@ async fn multiplexed(client: &Client, owner: &mut Connection, key: &str) -> Outc
     let command = waiting(key, "patient");
     let woken = tokio::spawn(async move { command.query_async::<Option<Grant>>(&mut patient).await });
     until_async("patient has waited longer", || Ok(waited(owner, key, "patient")? > Some(LONGER))).await?;
-    release(owner, key, "owner")?;
+    evict(owner, key, "owner")?;
     check("holder", woken.await??.map(|g| g.0), Some("patient".into()))?;
-    check("released", release(owner, key, "patient")?, 1)?;
+    check("released", evict(owner, key, "patient")?, 1)?;
     Ok(gave_up)
 }
 

@@ -9,7 +9,7 @@ use std::io;
 
 use redis::{Client, Connection, RedisError};
 
-use helpers::{check, encrypted, info_field, guarded, ping, plain, step, anonymous, until, var, waited, Outcome};
+use helpers::{check, encrypted, evict, info_field, guarded, ping, plain, step, anonymous, until, var, waited, Outcome};
 use permits::{acquire, release, renew, wait, Grant};
 
 struct Scenario {
@@ -74,7 +74,7 @@ impl Scenario {
         check("none left", acquire(&mut con, &key, "two")?, None)?;
         let info: redis::Value = redis::cmd("SEM.INFO").arg(&key).query(&mut con)?;
         check("SEM.INFO is a map", matches!(info, redis::Value::Map(_)), resp == 3)?;
-        check("released", release(&mut con, &key, "one")?, 1)?;
+        check("released", evict(&mut con, &key, "one")?, 1)?;
         Ok(String::new())
     }
 
@@ -96,7 +96,7 @@ impl Scenario {
         let slots: Vec<(i64, i64)> = redis::from_redis_value_ref(&grant["slots"])?;
         check("token is positive", token > 0, true)?;
         check("slots", slots, vec![(0, 0)])?;
-        check("released", release(&mut self.con, &key, "slots")?, 1)?;
+        check("released", evict(&mut self.con, &key, "slots")?, 1)?;
 
         let first = acquire(&mut self.con, &key, "first")?.ok_or("no permit")?;
         check("token grows", first.1 > token, true)?;
@@ -112,7 +112,7 @@ impl Scenario {
         let woken = std::thread::scope(|threads| -> Outcome<Option<Grant>> {
             let waiting = threads.spawn(|| wait(&mut other, &key, "second", 20_000));
             until("the second is queued", || Ok(waited(con, &key, "second")?.is_some()))?;
-            check("released", release(con, &key, "first")?, 1)?;
+            check("released", evict(con, &key, "first")?, 1)?;
             Ok(waiting.join().map_err(|_| "the waiter panicked")??)
         })?;
         let (holder, token, ..) = woken.ok_or("the second got no permit")?;
@@ -136,8 +136,9 @@ impl Scenario {
 
     fn releases_twice(&mut self) -> Outcome {
         let key = format!("{}a", self.key);
-        check("first time", release(&mut self.con, &key, "second")?, 1)?;
-        check("second time", release(&mut self.con, &key, "second")?, 0)?;
+        check("with an old token", release(&mut self.con, &key, "second", self.second - 1)?, 0)?;
+        check("first time", release(&mut self.con, &key, "second", self.second)?, 1)?;
+        check("second time", release(&mut self.con, &key, "second", self.second)?, 0)?;
         Ok(String::new())
     }
 
@@ -168,8 +169,8 @@ impl Scenario {
             .cmd("SEM.ACQUIRE").arg(&y).arg("HOLDER").arg("ty")
             .query(&mut self.con)?;
         check("holders", (both.0.0, both.1.0), ("tx".into(), "ty".into()))?;
-        check("x released", release(&mut self.con, &x, "tx")?, 1)?;
-        check("y released", release(&mut self.con, &y, "ty")?, 1)?;
+        check("x released", evict(&mut self.con, &x, "tx")?, 1)?;
+        check("y released", evict(&mut self.con, &y, "ty")?, 1)?;
         Ok(String::new())
     }
 
@@ -196,7 +197,7 @@ impl Scenario {
         self.refused("CONFLICT", &["SEM.ACQUIRE", &key, "HOLDER", "e", "PERMITS", "2"])?;
         let unknown = self.refused("ERR", &["SEM.NOSUCH", &key])?;
         check("detail", unknown.detail().is_some_and(|d| d.starts_with("unknown command")), true)?;
-        release(&mut self.con, &key, "e")?;
+        evict(&mut self.con, &key, "e")?;
         Ok("RedisError, whose code() is the code".into())
     }
 

@@ -31,7 +31,9 @@ pub fn renew(con: &mut Connection, key: &str, holder: &str, token: i64) -> Redis
     Ok(lease)
 }
 
-pub fn release(con: &mut Connection, key: &str, holder: &str) -> RedisResult<i64> {
-    let released: i64 = redis::cmd("SEM.RELEASE").arg(key).arg(holder).query(con)?; // 0 if it was no longer held
+pub fn release(con: &mut Connection, key: &str, holder: &str, token: i64) -> RedisResult<i64> {
+    let released: i64 = redis::cmd("SEM.RELEASE")
+        .arg(key).arg(holder).arg("TOKEN").arg(token)
+        .query(con)?; // 0 if it was no longer held
     Ok(released)
 }

@@ -22,6 +22,6 @@ renew() {
 }
 
 release() {
-  local key=$1 holder=$2
-  released=$(redis-cli -h "$host" -p "$port" SEM.RELEASE "$key" "$holder") # 0 if it was no longer held
+  local key=$1 holder=$2 token=$3
+  released=$(redis-cli -h "$host" -p "$port" SEM.RELEASE "$key" "$holder" TOKEN "$token") # 0 if it was no longer held
 }
