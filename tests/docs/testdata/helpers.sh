@@ -66,11 +66,11 @@ semserver_answers() {
   semctl list || [ $? -ne $unavailable ]
 }
 
-# stop PORT ends the command that serve has started, as Ctrl-C would.
+# stop PORT [SIGNAL] ends the command that serve has started, by default as Ctrl-C would.
 stop() {
   local group=${servers[$1]:-}
   [ -n "$group" ] || return 0
-  kill -- "-$group"
+  kill -s "${2:-TERM}" -- "-$group"
   while kill -0 -- "-$group" 2>/dev/null; do sleep 0.1; done
   unset "servers[$1]"
 }

@@ -28,6 +28,38 @@ check_that_revoked_job_stops() {
   rm work.log
 }
 
+# check_that_examples_survive_restarts stops the server, and then kills it. Meanwhile, permit.rb and the two examples for
+# redis-py each have one job that holds a permit, and one that waits.
+check_that_examples_survive_restarts() {
+  local field example pid pids=()
+  semctl create restart 3
+  for field in in_use waiters; do
+    ruby "$TESTDATA/pages/clients-restart.rb" &
+    pids+=($!)
+    for example in redispy redispyaio; do
+      PYTHONPATH=tests/clients/redis/python/$example python3 "$TESTDATA/pages/clients-restart.py" &
+      pids+=($!)
+    done
+    await has_field restart "$field" 3
+  done
+
+  restart_server
+  await has_blocked_clients 3
+  stop 7360 KILL
+  restart_server
+  await has_blocked_clients 3
+  has_field restart in_use 3
+
+  touch finish
+  for pid in "${pids[@]}"; do
+    wait "$pid"
+  done
+  has_field restart in_use 0
+  has_field restart expirations 0
+}
+
+has_blocked_clients() { redis-cli -p 7360 INFO clients | matches "^blocked_clients:$1\b"; }
+
 # check_that_cut_off_job_stops_before_its_successor_starts drops all packets of a job's machine, so that its renewals get
 # no reply at all. A job that stops only at the reply 0 would work on beside the second one.
 check_that_cut_off_job_stops_before_its_successor_starts() {
