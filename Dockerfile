@@ -1,5 +1,8 @@
 # syntax=docker/dockerfile:1
 
+# Docker without BuildKit does not set this variable. "linux" selects the architecture of the machine that builds.
+ARG BUILDPLATFORM=linux
+
 # Keep the Go version in sync with go.mod and .github/actions/setup.
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 WORKDIR /src

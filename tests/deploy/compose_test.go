@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -98,4 +99,15 @@ func (p composeProject) up(t *testing.T, containers map[string]*container) error
 		}
 	}
 	return nil
+}
+
+// Without BuildKit, variables such as BUILDPLATFORM are empty, and Docker rejects an empty platform.
+func TestDockerfileNamesAPlatformWithoutBuildKit(t *testing.T) {
+	t.Parallel()
+	dockerfile := readFile("../../Dockerfile")
+	for _, match := range regexp.MustCompile(`--platform=\$(\w+)`).FindAllStringSubmatch(dockerfile, -1) {
+		if !strings.Contains(dockerfile, "\nARG "+match[1]+"=") {
+			t.Errorf("%s has no default", match[0])
+		}
+	}
 }
