@@ -53,6 +53,7 @@ stop() {
 
 test_package() {
   echo '== install'
+  rm -f /bin/kill /usr/bin/kill # as without procps
   dpkg --install /run/semserver.deb
   warnings=$(systemd-analyze verify --man=no $unit $backup.service $backup.timer 2>&1)
   [[ $warnings != *semserver* ]]
@@ -60,6 +61,7 @@ test_package() {
   systemctl enable semserver
   start
   semctl acquire demo --capacity 1 --holder job-1 --lease 1h
+  MAINPID=$server sh -c "exec $(setting $unit ExecReload)"
 
   echo '== backup'
   [ ! -L $scheduled ]
