@@ -40,6 +40,9 @@ func (a *app) logWarnings() {
 		}
 	}
 
+	if c.cert != nil && c.http != "" && c.https == "" {
+		log.Warn("--tls-cert turns off the web console and the JSON API on --http; to use them, set --https")
+	}
 	if a.tls.addr != "" && a.tcp.remote() && a.requiresAuth(a.tcp) {
 		log.Warn("--listen accepts passwords without TLS; once all clients use --tls-listen, set --listen ''", "address", a.tcp.String())
 	}

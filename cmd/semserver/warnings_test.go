@@ -17,7 +17,7 @@ func TestWarnings(t *testing.T) {
 	if err := os.Chmod(readable.Key, 0o640); err != nil {
 		t.Fatal(err)
 	}
-	mutualTLS := tlsArgs(valid) + "--listen=:1 --tls-client-ca=" + valid.Authority
+	mutualTLS := tlsArgs(valid) + "--listen=:1 --https=:3 --tls-client-ca=" + valid.Authority
 	for _, c := range []struct{ args, env, want string }{
 		{},
 		{args: mutualTLS},
@@ -28,8 +28,10 @@ func TestWarnings(t *testing.T) {
 		{args: "--listen=:1 --protected-mode=no", want: "full access"},
 		{args: "--join=a:1 --bootstrap-expect=2", want: "even number"},
 		{args: "--join=a:1 --plain-peers", want: "--plain-peers"},
-		{args: tlsArgs(readable), want: readable.Key},
-		{args: tlsArgs(ca.IssueAs(t, t.TempDir(), testutil.Expired, "a")), want: "expired"},
+		{args: tlsArgs(valid), want: "set --https"},
+		{args: tlsArgs(valid) + "--http="},
+		{args: tlsArgs(readable) + "--http=", want: readable.Key},
+		{args: tlsArgs(ca.IssueAs(t, t.TempDir(), testutil.Expired, "a")) + "--http=", want: "expired"},
 		{env: "SEMSERVER_PASSWORD=secret", want: "does not protect this server"},
 		{env: "SEMSERVER_TYPO=1", want: "SEMSERVER_TYPO"},
 	} {
