@@ -31,7 +31,7 @@ func (a *app) logWarnings() {
 	for _, path := range []string{c.secretFile, c.cluster.PeerSecurity.KeyFile, c.tls.Key} {
 		info, err := os.Stat(path)
 		if err == nil && info.Mode().Perm()&readableByOthers != 0 {
-			log.Warn("other users can read a secret file; set its mode to 0600", "file", path)
+			log.Warn("other users can read a secret file; make this user ID its owner, and set its mode to 0600", "file", path, "uid", os.Getuid())
 		}
 	}
 	if c.cert != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"sync/atomic"
 	"testing"
@@ -30,7 +31,7 @@ func TestWarnings(t *testing.T) {
 		{args: "--join=a:1 --plain-peers", want: "--plain-peers"},
 		{args: tlsArgs(valid), want: "set --https"},
 		{args: tlsArgs(valid) + "--http="},
-		{args: tlsArgs(readable) + "--http=", want: readable.Key},
+		{args: tlsArgs(readable) + "--http=", want: fmt.Sprint(readable.Key, " uid=", os.Getuid())},
 		{args: tlsArgs(ca.IssueAs(t, t.TempDir(), testutil.Expired, "a")) + "--http=", want: "expired"},
 		{env: "SEMSERVER_PASSWORD=secret", want: "does not protect this server"},
 		{env: "SEMSERVER_TYPO=1", want: "SEMSERVER_TYPO"},
