@@ -24,10 +24,8 @@ VOLUME /data
 EXPOSE 7360 7362
 
 # A published port requires listening on all interfaces. Protected mode then rejects clients outside
-# the container until you set a password, or set SEMSERVER_PROTECTED_MODE=no on a trusted network:
-#
-#   docker run -p 127.0.0.1:7360:7360 -v semserver:/data \
-#     -v ./password:/password:ro -e SEMSERVER_PASSWORD_FILE=/password semserver
+# the container until you set a password, or set SEMSERVER_PROTECTED_MODE=no on a trusted network.
+# docs/operation/install.md has the commands for a password.
 #
 # Without a password, HTTP clients that use the container's name also need SEMSERVER_ALLOW_HOST=NAME.
 ENV SEMSERVER_LISTEN=0.0.0.0:7360 \

@@ -1,5 +1,5 @@
 # The keys are the flags of semserver(1). To apply a change: systemctl restart semserver
-# Files with secrets should belong to the user semserver and have mode 0600.
+# Files with secrets must be readable by the user semserver: install -o semserver -m 600 FILE /etc/semserver/
 
 data-dir: /var/lib/semserver
 

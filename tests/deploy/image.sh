@@ -54,7 +54,7 @@ build() {
     --volume "$(go env GOCACHE):/root/.cache/go-build" .
 }
 
-# in_container is like `docker exec`, in a container that was started as the Dockerfile's comment says.
+# in_container is like `docker exec`, in a container that was started as docs/operation/install.md says.
 in_container() {
   buildah run --volume "$work/password:/password:ro" --env SEMSERVER_PASSWORD_FILE=/password "$container" -- "$@"
 }
