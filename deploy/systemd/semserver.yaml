@@ -3,6 +3,9 @@
 
 data-dir: /var/lib/semserver
 
+# The backup timer and the runbooks connect here, so they depend neither on listen nor on TLS.
+unix: /run/semserver/semserver.sock
+
 # To serve other machines:
 #listen: 0.0.0.0:7360
 #password-file: /etc/semserver/password

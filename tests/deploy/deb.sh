@@ -30,14 +30,17 @@ enter_sandbox() {
   exec chroot . env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin bash /run/deb.sh
 }
 
-# launch UNIT runs ExecStart in the background: as User, without capabilities, and with only StateDirectory writable.
+# launch UNIT runs ExecStart in the background: as User, without capabilities, and with only StateDirectory and /run writable.
 launch() {
-  local user state
+  local user state runtime
   user=$(setting "$1" User) state=/var/lib/$(setting "$1" StateDirectory)
   install -d -o "$user" -g "$user" -m "$(setting "$1" StateDirectoryMode)" "$state"
-  # shellcheck disable=SC2016,SC2046 # the inner shell expands $0, and ExecStart is several words
+  runtime=$(setting "$1" RuntimeDirectory)
+  if [ -n "$runtime" ]; then install -d -o "$user" -g "$user" "/run/$runtime"; fi
+  # shellcheck disable=SC2016,SC2046 # the inner shell expands $0, and Environment is several words
   unshare --mount sh -ec 'mount --bind $0 $0; mount -o remount,bind,ro /; exec "$@"' "$state" \
-    setpriv --reuid "$user" --regid "$user" --init-groups --no-new-privs --bounding-set -all $(setting "$1" ExecStart) &
+    setpriv --reuid "$user" --regid "$user" --init-groups --no-new-privs --bounding-set -all \
+    env $(setting "$1" Environment) sh -c "exec $(setting "$1" ExecStart)" &
 }
 
 start() {

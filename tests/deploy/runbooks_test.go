@@ -4,8 +4,10 @@ package deploy
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/tests/deploy/internal/drill"
 )
 
@@ -52,6 +54,31 @@ func TestSystemdBackupSurvivesLossOfAllDisks(t *testing.T) {
 	l.WantIntact(3)
 	if !m[0].timerStarted() {
 		t.Error("the timer is still stopped")
+	}
+}
+
+func TestSystemdRunbooksReachTheLocalNode(t *testing.T) {
+	t.Parallel()
+	const password = "password-file: /etc/semserver/password\n"
+	for name, settings := range map[string]string{
+		"no password": "",
+		"one address": password + "listen: ADDRESS:7360\n",
+		"TLS":         password + "tls-cert: /etc/semserver/server.pem\ntls-key: /etc/semserver/server.key\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newMachine(t, "node-1", drill.Routine)
+			m.write(settingsFile, readFile(m.root+settingsFile)+strings.ReplaceAll(settings, "ADDRESS", m.ip))
+			if strings.Contains(settings, password) {
+				m.write("/etc/semserver/password", machinePassword)
+			}
+			files := testutil.NewAuthority(t).Issue(t, "a.example")
+			m.write("/etc/semserver/server.pem", readFile(files.Certificate))
+			m.write("/etc/semserver/server.key", readFile(files.Key))
+
+			drill.OpenRunbook(t, "Replace a node", "systemd").Next(m) // starts the server, and calls semctl
+			drill.OpenRunbook(t, "Schedule backups", "systemd").Next(m)
+		})
 	}
 }
 

@@ -5,7 +5,6 @@ package deploy
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,7 +25,7 @@ const (
 )
 
 // machine imitates a machine with our package. It has this machine's /usr, so our programs are in /opt/bin. Of a unit,
-// it applies ExecStart, ExecReload, EnvironmentFile, StateDirectory and the read-only root.
+// it applies ExecStart, ExecReload, Environment, StateDirectory, RuntimeDirectory and the read-only root.
 type machine struct {
 	*container
 	name    string
@@ -126,17 +125,14 @@ func stateDirectory(unit string) string { return "/var/lib/" + unitSetting(unit,
 // service returns the sandbox and the command line of a unit.
 func (m *machine) service(unit string) (*container, []string) {
 	c := m.with("--bind", m.root+stateDirectory(unit), stateDirectory(unit))
-	if path := unitSetting(unit, "EnvironmentFile"); path != "" {
-		text, err := os.ReadFile(m.root + strings.TrimPrefix(path, "-"))
-		if !errors.Is(err, fs.ErrNotExist) {
-			must(0, err)
-		}
-		for line := range strings.Lines(string(text)) {
-			name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-			c.setenv(name, value)
-		}
+	if name := unitSetting(unit, "RuntimeDirectory"); name != "" {
+		c.mount("--bind", m.root+"/run/"+name, "/run/"+name)
 	}
-	return c, strings.Fields(strings.Replace(unitSetting(unit, "ExecStart"), "/usr/bin/", "/opt/bin/", 1))
+	for variable := range strings.FieldsSeq(unitSetting(unit, "Environment")) {
+		name, value, _ := strings.Cut(variable, "=")
+		c.setenv(name, value)
+	}
+	return c, []string{"sh", "-c", "exec " + strings.Replace(unitSetting(unit, "ExecStart"), "/usr/bin/", "/opt/bin/", 1)}
 }
 
 func (m *machine) start() {
