@@ -38,15 +38,22 @@ func systemdDrill(t *testing.T, routine bool) ([]*machine, *drill.Load) {
 	return machines, l
 }
 
-func TestSystemdBackupSurvivesLossOfAllDisks(t *testing.T) {
+func TestSystemdBackupSurvivesLossOfAllDisks(t *testing.T) { restoreBackup(t, damageDisks) }
+
+// The operator also runs the steps that such a cluster does not need.
+func TestSystemdRestoresIntoAWorkingCluster(t *testing.T) { restoreBackup(t, func(...*machine) {}) }
+
+// restoreBackup takes a backup, lets an incident happen to all nodes, and runs each step of the restore node by node.
+func restoreBackup(t *testing.T, incident func(...*machine)) {
 	m, l := systemdDrill(t, drill.Incident)
 	drill.OpenRunbook(t, "Schedule backups", "systemd").Next(m[0], m[1], m[2])
 	l.ChangeAfterBackup()
 
-	damageDisks(m[0], m[1], m[2])
+	incident(m[0], m[1], m[2])
 
 	restore := drill.OpenRunbook(t, "Restore a backup", "systemd")
 	restore.UseFrom(restore.Next(m[0], m[1], m[2]), drill.BackupName)
+	restore.Next(m[0], m[1], m[2])
 	restore.Next(m[0], m[1], m[2])
 	restore.Next(m[2])
 	restore.Next(m[0], m[1], m[2])
