@@ -119,8 +119,12 @@ func TestSystemdScales(t *testing.T) {
 	r.Next(m[3], m[4])
 	l.WantIntact(5)
 
+	m[4].setTimer(true)
 	r.Next(m[0])
 	r.Next(m[3], m[4])
+	if m[4].timerStarted() {
+		t.Error("a removed machine still tries to take backups")
+	}
 	r.Next(m[0], m[1], m[2])
 	l.WantIntact(3)
 }
