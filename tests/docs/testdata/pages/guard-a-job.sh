@@ -14,5 +14,10 @@ check_crontab() {
   stop 7360
   serve 7360 semserver --data-dir cron-data --password-file root/etc/semserver-password
   env --ignore-environment "${variables[@]}" sh -c "$job" | matches 'working with daily-report 1/1'
+
+  # A job that hangs is stopped, and cron has something to mail.
+  semctl --password-file root/etc/semserver-password delete daily-report --force --yes
+  job=${job/ 2h / 0.1s }
+  env --ignore-environment "${variables[@]}" sh -c "${job/report.sh/sleep 30} || true" |& matches 'sending signal TERM'
   restart_server
 }
