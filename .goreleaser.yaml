@@ -9,6 +9,7 @@ snapshot:
 
 before:
   hooks:
+    - tools/notices --check
     - deploy/packaging/generate {{ .Version }}
 
 builds:
@@ -16,7 +17,7 @@ builds:
     id: semserver
     binary: semserver
     main: ./cmd/semserver
-    goos: [linux, darwin]
+    goos: [linux, darwin] # tools/notices lists the platforms too
     goarch: [amd64, arm64]
     env: [CGO_ENABLED=0]
     flags: [-trimpath]
@@ -30,6 +31,7 @@ builds:
 archives:
   - files:
       - LICENSE
+      - THIRD_PARTY_NOTICES
       - README.md
       - CHANGELOG.md
       - {src: .cache/release/completions/*, dst: completions}
@@ -48,6 +50,7 @@ nfpms:
       - {src: deploy/systemd/semserver-backup.timer, dst: /usr/lib/systemd/system/semserver-backup.timer}
       - {src: deploy/systemd/semserver.yaml, dst: /etc/semserver/semserver.yaml, type: config|noreplace}
       - {src: LICENSE, dst: /usr/share/doc/semserver/copyright}
+      - {src: THIRD_PARTY_NOTICES, dst: /usr/share/doc/semserver/THIRD_PARTY_NOTICES}
       - {src: .cache/release/man/*, dst: /usr/share/man/man1/}
       - {src: .cache/release/completions/semctl.bash, dst: /usr/share/bash-completion/completions/semctl}
       - {src: .cache/release/completions/semctl.fish, dst: /usr/share/fish/vendor_completions.d/semctl.fish}

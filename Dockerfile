@@ -19,6 +19,7 @@ RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -ldflags "-s -w -X githu
 # or run it in place: docker exec semserver semctl list
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /out/semserver /out/semctl /usr/local/bin/
+COPY LICENSE THIRD_PARTY_NOTICES /usr/share/doc/semserver/
 COPY --from=build --chown=nonroot:nonroot /data /data
 VOLUME /data
 EXPOSE 7360 7362

@@ -82,6 +82,9 @@ test_image() {
   openssl rand -hex 16 >"$work/password"
   chmod 644 "$work/password"
 
+  echo '== has the license and the notices'
+  for file in LICENSE THIRD_PARTY_NOTICES; do cmp $file "$(buildah mount "$container")/usr/share/doc/semserver/$file"; done
+
   echo '== start: has the version, runs as nonroot, and listens on all interfaces'
   [[ $(in_container semserver --version) == "semserver $version "* ]]
   [[ $(in_container semctl --version) == "semctl $version "* ]]

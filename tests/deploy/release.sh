@@ -57,6 +57,25 @@ check_files() {
   [[ $manifests == *"ghcr.io/semserver/semserver:$version"* ]]
 }
 
+# The programs themselves say which modules they contain.
+check_notices() {
+  local file modules module
+  for file in "$dist"/github/*.tar.gz; do
+    tar --extract --file "$file" semserver semctl THIRD_PARTY_NOTICES
+    modules=$(go version -m semserver semctl | awk '$1 == "dep" { print $2 }')
+    [ -n "$modules" ]
+    for module in $modules; do
+      grep -qF "== $module/" THIRD_PARTY_NOTICES || { echo "$file has no notice for $module" >&2; exit 1; }
+    done
+  done
+  grep -qF 'https://proxy.golang.org/github.com/hashicorp/raft/@v/' THIRD_PARTY_NOTICES
+  grep -qF '/*! preact' THIRD_PARTY_NOTICES
+
+  for file in "$dist"/github/*.deb; do
+    dpkg-deb --fsys-tarfile "$file" | tar --extract --to-stdout ./usr/share/doc/semserver/THIRD_PARTY_NOTICES | cmp THIRD_PARTY_NOTICES
+  done
+}
+
 use_python() {
   twine check --strict "$1"
   uv venv --quiet --python python3
@@ -168,6 +187,7 @@ use_java_from_clone() {
 
 tools/release-build "v$version"
 in_project files check_files
+in_project notices check_notices
 in_project server start_server
 in_project wheel use_python "$dist/pypi/semserver-$python_version-py3-none-any.whl"
 in_project sdist use_python "$dist/pypi/semserver-$python_version.tar.gz"

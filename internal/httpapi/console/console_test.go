@@ -26,6 +26,15 @@ func TestPageHasStrictPolicy(t *testing.T) {
 	}
 }
 
+func TestBundleHasLicenses(t *testing.T) {
+	bundle := get(t, "/assets/console.js", "").Body.String()
+	for _, library := range []string{"preact", "uplot"} {
+		if !strings.Contains(bundle, "/*! "+library+"\n\nThe MIT License") {
+			t.Errorf("the bundle lacks the license of %s", library)
+		}
+	}
+}
+
 func TestLinkedFilesAreServedAndRevalidated(t *testing.T) {
 	index := get(t, "/", "")
 	links := regexp.MustCompile(`(?:src|href)="([^"]+)"`).FindAllStringSubmatch(index.Body.String(), -1)
