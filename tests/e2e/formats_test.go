@@ -24,6 +24,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/raft-wal/metadb"
+
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/admin"
 	"github.com/semserver/semserver/internal/testing/redisd"
@@ -70,6 +72,25 @@ func TestFormatsDataDirectories(t *testing.T) {
 	})
 }
 
+// raft-wal 0.4.0 can close a segment without an index, and its later versions neither write nor read such a file. Users
+// have them, so TestFormatsDataDirectories must always replay one.
+func TestFormatsIncludeSegmentWithoutIndex(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	runTar(t, "--extract", "--file", filepath.Join(formatsDir, "0.1", "n2.tar.gz"), "--directory", dir, "--no-same-owner")
+
+	var list metadb.BoltMetaDB
+	first := must(list.Load(filepath.Join(dir, "wal"))).Segments[0]
+	noError(t, list.Close())
+
+	if first.SealTime.IsZero() || first.IndexStart != 0 {
+		t.Errorf("n2's first segment is %+v, want a closed one without an index", first)
+	}
+	if len(must(os.ReadDir(filepath.Join(dir, "snapshots")))) > 0 {
+		t.Error("n2 has a snapshot, so it does not replay its first segment")
+	}
+}
+
 func TestFormatsBackup(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, dir string) {
@@ -114,7 +135,7 @@ var longLeases = []string{"--max-lease", "438000h"}
 func freezeClusterMode(t *testing.T, dir string) {
 	// A node that starts from these directories first dials the peers that they name, so no test may get these addresses.
 	peers := []string{"127.0.0.1:9361", "127.0.0.1:9362", "127.0.0.1:9363"}
-	cluster := testserver.Config{}.NewCluster(t, 0)
+	cluster := testserver.Config{Flags: steady}.NewCluster(t, 0)
 	for _, peer := range peers {
 		cluster.Add("--bootstrap-expect", "3", "--join", strings.Join(peers, ","), "--peer-listen", peer, "--peer-advertise", peer)
 	}
@@ -122,6 +143,7 @@ func freezeClusterMode(t *testing.T, dir string) {
 	n2.Launch(longLeases...)
 	cluster.Start()
 	transcript.Play(t, filepath.Join(dir, "write-cluster.txt"), n1.Addr)
+	replaceEndOfLog(cluster, n2)
 	transcript.Play(t, filepath.Join(dir, "write.txt"), n1.Addr, n2.Addr)
 
 	var backup bytes.Buffer
@@ -138,6 +160,26 @@ func freezeClusterMode(t *testing.T, dir string) {
 		}
 		runTar(t, "--create", "--file", filepath.Join(dir, n.ID+".tar.gz"), "--directory", n.DataDir, "--sparse", ".")
 	}
+}
+
+// replaceEndOfLog makes n a leader whose last entry reaches no other node. The next leader replaces that entry, which
+// closes n's segment.
+func replaceEndOfLog(cluster *testserver.Cluster, n *testserver.Node) {
+	cluster.AwaitMembers(3)
+	if cluster.Leader() != n {
+		cluster.Leader().Dial().Want("OK", "SEM.NODE", "TRANSFER", n.ID)
+	}
+	c := n.Dial()
+	succeed(c, "SEM.INFO", "tenants") // waits until the new leader serves requests
+
+	others := cluster.Without(n)
+	others.Kill()
+	c.MustSend("SEM.CREATE", "uncommitted", 1)
+	n.AwaitRaft("a role other than leader", func(s testserver.RaftStatus) bool { return s.Role != "leader" })
+	n.Kill()
+
+	others.Start()
+	n.Start(longLeases...)
 }
 
 func freezeRedisMode(t *testing.T, dir string) {
