@@ -52,15 +52,9 @@ func against(ctx context.Context, b *bench) error {
 		return err
 	}
 
-	// A build may be this much worse than the other before that is more than noise.
-	const tolerance = 0.15
 	for _, pair := range [][2]string{{oneNode, otherOneNode}, {threeNodes, otherThreeNodes}} {
 		for _, ours := range b.result.Pick(pair[0]).Without(unitCPU) {
-			t := atMost(1 + tolerance)
-			if ours.Unit == unitGrants {
-				t = atLeast(1 - tolerance)
-			}
-			b.expectRatio(ours, b.figure(ours.Load, ours.Unit, pair[1]), t)
+			b.rows = append(b.rows, row{ours: ours, other: b.figure(ours.Load, ours.Unit, pair[1])})
 		}
 	}
 	return nil

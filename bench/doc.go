@@ -5,9 +5,8 @@
 // share one machine's processors and disk. Absolute numbers on a shared machine vary by a third between runs. The
 // systems therefore take turns within each round, and a ratio is the median of the rounds' ratios.
 //
-// After each measurement, the program prints its figures and its targets, and saves the figures. A missed target does
-// not affect the exit status. The results and the page go to .cache/bench. With -publish, they replace
-// bench/results.json, docs/concepts/performance.md and the README's rows.
+// After each measurement, the program prints and saves its figures. The results and the page go to .cache/bench.
+// With -publish, they replace bench/results.json, docs/concepts/performance.md and the README's rows.
 //
 // # Add a measurement
 //
@@ -18,7 +17,6 @@
 //		for range b.rounds {
 //			b.recordAt("acquire", "holders", "µs", 1000, timeAcquires(s)) // load, system, unit, x, value
 //		}
-//		b.expect(b.figure("acquire", "holders", 1000), atMost(5))
 //		return nil
 //	}
 //

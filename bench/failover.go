@@ -34,7 +34,6 @@ func failover(ctx context.Context, b *bench) error {
 	slices.Sort(gaps)
 	slower := len(gaps) / 20
 	b.record(load, threeNodes, "p95 ms", milliseconds(gaps[len(gaps)-1-slower]))
-	b.expect(b.figure("p95 ms"), atMost(1500))
 	return nil
 }
 

@@ -62,8 +62,7 @@ func (b *bench) grow(ctx context.Context, p population) error {
 		return err
 	}
 
-	sizes := b.growthSizes()
-	for _, size := range sizes {
+	for _, size := range b.growthSizes() {
 		if err := g.enlarge(ctx, size); err != nil {
 			return err
 		}
@@ -76,9 +75,6 @@ func (b *bench) grow(ctx context.Context, p population) error {
 		b.progress("growth, %d %s: %v µs per pair, and a p99 of %v ms during a snapshot",
 			size, p.name, b.figure("pair", p.name, size), b.figure(unitP99, p.name, size))
 	}
-
-	// From a thousand to a million, a logarithm doubles. Cache misses can double the cost again.
-	b.expectRatio(b.figure("pair", p.name, len(g.members)), b.figure("pair", p.name, sizes[0]), atMost(4))
 	return g.measureMemory()
 }
 

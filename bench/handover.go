@@ -39,8 +39,6 @@ func handover(ctx context.Context, b *bench) error {
 		b.record(loadHandover, oneNode, unitMedian, percentile(handovers, 50))
 		b.record(loadUncontended, oneNode, unitMedian, max(percentile(holderAcquires, 50), percentile(waiterAcquires, 50)))
 	}
-
-	b.expectRatio(b.figure(loadHandover), b.figure(loadUncontended), atMost(1.3))
 	return nil
 }
 

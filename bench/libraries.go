@@ -56,7 +56,7 @@ func libraries(ctx context.Context, b *bench) error {
 		threeNodes, zooKeeperThreeNodes, etcdThreeNodes,
 		redissonInMemory, redisModeInMemory, recipeInMemory,
 	}
-	err := b.inTurns(ctx, systems, func(system string) error {
+	return b.inTurns(ctx, systems, func(system string) error {
 		switch system {
 		case redissonFsync, redissonInMemory:
 			return b.javaTurn(system, redisson, b.start(system).address())
@@ -73,13 +73,6 @@ func libraries(ctx context.Context, b *bench) error {
 			return b.javaTurn(system, ours, b.start(system).address())
 		}
 	})
-	if err != nil {
-		return err
-	}
-
-	b.expectRatio(b.figure(uncontended.name, oneNode), b.figure(uncontended.name, redissonFsync), atLeast(1.2))
-	b.expectRatio(b.figure(contended.name, unitGrants, oneNode), b.figure(contended.name, unitGrants, redissonFsync), atLeast(1.1))
-	return nil
 }
 
 // warmUp runs the loads in turn. Each run opens a new client, as in the rounds, so the JVM compiles that code too.

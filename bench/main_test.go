@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/bench/report"
 	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
@@ -79,5 +80,28 @@ func TestFlagsOverrideQuick(t *testing.T) {
 	s, err := parse([]string{"-rounds", "3", "-quick"})
 	if err != nil || s.rounds != 3 || s.warmup != time.Second {
 		t.Errorf("got %d rounds, a warm-up of %v and %v, want 3 rounds and 1s", s.rounds, s.warmup, err)
+	}
+}
+
+func TestABuildIsWorseOnlyBeyondTheTolerance(t *testing.T) {
+	for _, test := range []struct {
+		unit string
+		ours float64
+		want bool
+	}{
+		{unitGrants, 80, true},
+		{unitGrants, 90, false},
+		{unitGrants, 120, false},
+		{unitMedian, 80, false},
+		{unitMedian, 110, false},
+		{unitMedian, 120, true},
+	} {
+		r := row{
+			ours:  report.Figure{Unit: test.unit, Rounds: []float64{test.ours}},
+			other: report.Figure{Unit: test.unit, Rounds: []float64{100}},
+		}
+		if got := r.isWorse(); got != test.want {
+			t.Errorf("%v %s against 100: got %v, want %v", test.ours, test.unit, got, test.want)
+		}
 	}
 }

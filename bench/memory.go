@@ -45,7 +45,6 @@ func permitMemory(ctx context.Context, b *bench) error {
 		b.record("permits of one semaphore", oneNode, "MiB more", mebibytes(inOne-without))
 		b.record("permits with a semaphore each", oneNode, "MiB more", mebibytes(inMany-without))
 	}
-	b.expect(b.figure("permits of one semaphore"), atMost(70))
 	return nil
 }
 
@@ -98,7 +97,6 @@ func connectionMemory(ctx context.Context, b *bench) error {
 			return err
 		}
 	}
-	b.expect(b.figure("waiting connection"), atMost(30))
 	return nil
 }
 

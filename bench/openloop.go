@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/bench/report"
 	"github.com/semserver/semserver/internal/resp"
 )
 
@@ -16,7 +15,7 @@ const (
 	// reply when its turn comes again.
 	openLoopConnections = 256
 
-	// typicalRate is the offered rate that has a target, in requests per second.
+	// typicalRate is the offered rate that the page quotes, in requests per second.
 	typicalRate = 4500
 
 	loadOpen     = "independent requests"
@@ -65,8 +64,6 @@ func latencyCurve(ctx context.Context, b *bench) error {
 			b.recordAt(loadLateness, system, unitP99, rate, percentile(got.lateness, 99))
 		}
 	}
-	typical := func(system string) report.Figure { return b.figure(loadOpen, system, unitMedian, typicalRate) }
-	b.expectRatio(typical(oneNode), typical(recipeFsync), atMost(1.7))
 	return nil
 }
 

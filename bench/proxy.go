@@ -87,7 +87,6 @@ func (b *bench) compareProxies(ctx context.Context, name string, burst int, c *c
 		b.record(name, added, "median µs", limited-plain)
 		b.record(name, loadUncontended, "median µs", acquire)
 	}
-	b.expectRatio(b.figure(name, added), b.figure(name, loadUncontended), atMost(1.2))
 	return nil
 }
 

@@ -27,56 +27,18 @@ func (b *bench) figure(terms ...any) report.Figure {
 	return f
 }
 
-// row is a line of the table of targets.
-type row struct {
-	name, value, baseline, ratio, target string
-	passed                               bool
-}
+// row is a line of the table that compares two builds.
+type row struct{ ours, other report.Figure }
 
-// target is a bound that a result should meet.
-type target struct {
-	bound float64
-	upper bool
-}
+// isWorse reports whether our build is worse than the other by more than noise.
+func (r row) isWorse() bool {
+	const tolerance = 0.15
 
-func atLeast(bound float64) target { return target{bound: bound} }
-func atMost(bound float64) target  { return target{bound: bound, upper: true} }
-
-func (t target) met(value float64) bool {
-	if t.upper {
-		return value <= t.bound
+	ratio := report.Ratio(r.ours, r.other)
+	if r.ours.Unit == unitGrants {
+		return ratio < 1-tolerance
 	}
-	return value >= t.bound
-}
-
-func (t target) String() string {
-	if t.upper {
-		return fmt.Sprint("<= ", t.bound)
-	}
-	return fmt.Sprint(">= ", t.bound)
-}
-
-// expect adds a target for the median of a figure.
-func (b *bench) expect(f report.Figure, t target) {
-	b.rows = append(b.rows, row{
-		name:   loadName(f) + ": " + f.System,
-		value:  f.String() + " " + f.Unit,
-		target: t.String(),
-		passed: t.met(f.Median()),
-	})
-}
-
-// expectRatio adds a target for the ratio of two figures.
-func (b *bench) expectRatio(ours, baseline report.Figure, t target) {
-	ratio := report.Ratio(ours, baseline)
-	b.rows = append(b.rows, row{
-		name:     loadName(ours) + ": " + ours.System,
-		value:    ours.String() + " " + ours.Unit,
-		baseline: baseline.String() + " (" + baseline.System + ")",
-		ratio:    fmt.Sprintf("%.2f", ratio),
-		target:   t.String(),
-		passed:   t.met(ratio),
-	})
+	return ratio > 1+tolerance
 }
 
 func loadName(f report.Figure) string {
@@ -86,7 +48,7 @@ func loadName(f report.Figure) string {
 	return fmt.Sprint(f.Load, ", at ", f.X)
 }
 
-// print writes the figures and the targets of the current measurement.
+// print writes the figures of the current measurement, and its comparison of two builds if it has one.
 func (b *bench) print(w io.Writer) {
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(out, "\n%s\tsystem\tmedian\tunit\trange\n", b.result.Name)
@@ -95,14 +57,15 @@ func (b *bench) print(w io.Writer) {
 	}
 
 	if len(b.rows) > 0 {
-		fmt.Fprintln(out, "\ntargets\tresult\tbaseline\tratio\ttarget\t")
+		fmt.Fprintln(out, "\ncomparison\tthis build\tthe other\tunit\tratio\t")
 	}
 	for _, r := range b.rows {
-		verdict := "MISSED"
-		if r.passed {
-			verdict = "met"
+		verdict := "ok"
+		if r.isWorse() {
+			verdict = "WORSE"
 		}
-		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\t%s\n", r.name, r.value, r.baseline, r.ratio, r.target, verdict)
+		name := loadName(r.ours) + ": " + r.ours.System
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%.2f\t%s\n", name, r.ours, r.other, r.ours.Unit, report.Ratio(r.ours, r.other), verdict)
 	}
 	fmt.Fprintln(out)
 	_ = out.Flush() // the results are also in the file

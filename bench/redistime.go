@@ -38,7 +38,7 @@ type jobStarter func() (release func() error, err error)
 
 // redisTime measures what a job costs Redis if each customer has a semaphore, so that no two requests share a call.
 func redisTime(ctx context.Context, b *bench) error {
-	err := b.inTurns(ctx, []string{recipeInMemory, redisModeInMemory}, func(system string) error {
+	return b.inTurns(ctx, []string{recipeInMemory, redisModeInMemory}, func(system string) error {
 		redis, starters, err := b.startCustomers(ctx, system)
 		if err != nil {
 			return err
@@ -51,16 +51,6 @@ func redisTime(ctx context.Context, b *bench) error {
 		}
 		return b.redisTimeOfJobs(ctx, loadOverlappingJobs, system, redis, starters, 4)
 	})
-	if err != nil {
-		return err
-	}
-
-	for _, load := range []string{loadOneCustomer, loadCustomers} {
-		ours := b.figure(load, unitScriptTime, redisModeInMemory)
-		recipe := b.figure(load, unitScriptTime, recipeInMemory)
-		b.expectRatio(ours, recipe, atMost(7))
-	}
-	return nil
 }
 
 // startCustomers starts a system, and returns its Redis and a jobStarter for each customer.

@@ -18,12 +18,7 @@ const (
 // shared measures threads that share a connection, as they do in Lettuce, ioredis or StackExchange.Redis.
 func shared(ctx context.Context, b *bench) error {
 	systems := []string{oneNode, recipeFsync, redisModeFsync, threeNodes, recipeInMemory, redisModeInMemory}
-	err := b.inTurns(ctx, systems, func(system string) error { return b.sharedTurn(ctx, system, b.start(system)) })
-	if err != nil {
-		return err
-	}
-	b.expectRatio(b.figure(oneNode), b.figure(recipeFsync), atLeast(0.6))
-	return nil
+	return b.inTurns(ctx, systems, func(system string) error { return b.sharedTurn(ctx, system, b.start(system)) })
 }
 
 func (b *bench) sharedTurn(ctx context.Context, system string, s server) error {

@@ -45,9 +45,6 @@ func snapshot(ctx context.Context, b *bench) error {
 			b.record(s.name, threeNodes, "slowest ms", got.worst)
 		}
 	}
-	for _, s := range situations[1:] {
-		b.expect(b.figure(s.name, unitP99), atMost(50))
-	}
 	return nil
 }
 

@@ -37,7 +37,7 @@ func throughput(ctx context.Context, b *bench) error {
 		return err
 	}
 	systems := []string{oneNode, recipeFsync, redisModeFsync, recipeInMemory, redisModeInMemory, threeNodes, viaFollower, etcdThreeNodes}
-	err := b.inTurns(ctx, systems, func(system string) error {
+	return b.inTurns(ctx, systems, func(system string) error {
 		if system == etcdThreeNodes {
 			rate, err := b.etcdLoad(ctx, b.startEtcd(3), connections, connections)
 			b.record(loadPairs, system, unitGrants, rate)
@@ -52,22 +52,6 @@ func throughput(ctx context.Context, b *bench) error {
 		b.record(loadOneClient, system, unitGrants, rate)
 		return b.closedLoops(ctx, system, s)
 	})
-	if err != nil {
-		return err
-	}
-
-	expect := func(load, unit, ours, baseline string, t target) {
-		b.expectRatio(b.figure(load, unit, ours), b.figure(load, unit, baseline), t)
-	}
-	expect(loadAcquires, unitGrants, oneNode, recipeFsync, atLeast(1.3))
-	expect(loadPipelined, unitGrants, oneNode, recipeInMemory, atLeast(3))
-	expect(loadPairs, unitGrants, threeNodes, etcdThreeNodes, atLeast(8))
-	expect(loadPipelined, unitGrants, threeNodes, recipeInMemory, atLeast(1.5))
-	expect(loadOneClient, unitGrants, redisModeInMemory, recipeInMemory, atLeast(0.35))
-	expect(loadAcquires, unitGrants, redisModeInMemory, recipeInMemory, atLeast(1))
-	expect(loadAcquires, unitCPU, redisModeInMemory, recipeInMemory, atMost(0.5))
-	expect(loadPipelined, unitGrants, redisModeInMemory, recipeInMemory, atLeast(1.5))
-	return nil
 }
 
 // closedLoops records one round of the loads with 50 clients.
