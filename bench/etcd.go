@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/semserver/semserver/internal/testing/process"
 	"github.com/semserver/semserver/internal/testing/testserver"
@@ -77,9 +78,9 @@ func (b *bench) startEtcd(size int) rivalCluster {
 }
 
 // etcdLoad returns the lock and unlock pairs per second. Each worker has its own lock, and connects to the leader.
-func (b *bench) etcdLoad(ctx context.Context, c rivalCluster, workers, connections int) (float64, error) {
+func (b *bench) etcdLoad(ctx context.Context, c rivalCluster, workers, connections int, duration time.Duration) (float64, error) {
 	out, err := runProgram(ctx, etcdLocks, "-endpoints", strings.Join(c.addrs, ","), "-workers", strconv.Itoa(workers),
-		"-connections", strconv.Itoa(connections), "-warmup", b.leadIn().String(), "-for", b.duration.String())
+		"-connections", strconv.Itoa(connections), "-warmup", b.leadIn().String(), "-for", duration.String())
 	if err != nil {
 		return 0, err
 	}

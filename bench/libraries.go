@@ -21,6 +21,10 @@ var (
 
 const unitLongestWait = "longest wait, ms"
 
+// libraryDuration returns how long each load runs in a round. It is longer than elsewhere, because the README shows
+// these figures, and rounds of one second have differed by a factor of two.
+func (b *bench) libraryDuration() time.Duration { return 5 * b.duration }
+
 // libraries compares our Java library with all rivals.
 func libraries(ctx context.Context, b *bench) error {
 	if err := b.buildEtcd(ctx); err != nil {
@@ -51,6 +55,7 @@ func libraries(ctx context.Context, b *bench) error {
 		}
 	}
 
+	b.record("round", "all", "s", b.libraryDuration().Seconds())
 	systems := []string{
 		oneNode, redissonFsync, redisModeFsync, recipeFsync, zooKeeperOneNode,
 		threeNodes, zooKeeperThreeNodes, etcdThreeNodes,
@@ -66,7 +71,7 @@ func libraries(ctx context.Context, b *bench) error {
 			return b.recipeTurn(ctx, system)
 		case etcdThreeNodes:
 			// A lock has one holder, so each thread gets its own, and there is no contended load.
-			rate, err := b.etcdLoad(ctx, b.startEtcd(3), uncontended.threads, 1)
+			rate, err := b.etcdLoad(ctx, b.startEtcd(3), uncontended.threads, 1, b.libraryDuration())
 			b.record(uncontended.name, system, unitGrants, rate)
 			return err
 		default:
@@ -92,7 +97,7 @@ func (b *bench) warmUp(j *jvm, addr string) error {
 
 func (b *bench) javaTurn(system string, j *jvm, addr string) error {
 	for _, load := range threadLoads {
-		rate, longestWait, err := j.run(addr, load, b.leadIn(), b.duration)
+		rate, longestWait, err := j.run(addr, load, b.leadIn(), b.libraryDuration())
 		if err != nil {
 			return err
 		}
@@ -118,7 +123,7 @@ func (b *bench) recipeTurn(ctx context.Context, system string) error {
 		}
 
 		loop := closedLoop{clients: load.threads, depth: 1, hold: load.hold}
-		rate, longestWait, err := loop.runFor(ctx, s, sem, b.leadIn(), b.duration)
+		rate, longestWait, err := loop.runFor(ctx, s, sem, b.leadIn(), b.libraryDuration())
 		if err != nil {
 			return err
 		}

@@ -83,7 +83,7 @@ func parse(args []string) (settings, error) {
 	flags.StringVar(&s.against, "against", "", "`path` to another semserver, for the measurement \"against\"")
 	flags.StringVar(&s.dir, "dir", "", "data `directory`, on the disk to measure (default: the system's temporary directory)")
 	flags.IntVar(&s.rounds, "rounds", 5, "`number` of rounds per measurement; the median is reported")
-	flags.DurationVar(&s.duration, "for", time.Second, "`time` of one system's turn in a round")
+	flags.DurationVar(&s.duration, "for", time.Second, "`time` of one load in a round; \"libraries\" takes five times as long")
 	flags.DurationVar(&s.warmup, "warmup", time.Minute, "`time` that each JVM runs its loads before the first round")
 	flags.DurationVar(&s.endure, "endure", 10*time.Minute, "`time` for which \"endurance\" renews a million permits")
 	single := flags.Int("requests", 30_000, "requests per throughput run without pipelining")

@@ -39,7 +39,7 @@ func throughput(ctx context.Context, b *bench) error {
 	systems := []string{oneNode, recipeFsync, redisModeFsync, recipeInMemory, redisModeInMemory, threeNodes, viaFollower, etcdThreeNodes}
 	return b.inTurns(ctx, systems, func(system string) error {
 		if system == etcdThreeNodes {
-			rate, err := b.etcdLoad(ctx, b.startEtcd(3), connections, connections)
+			rate, err := b.etcdLoad(ctx, b.startEtcd(3), connections, connections, b.duration)
 			b.record(loadPairs, system, unitGrants, rate)
 			return err
 		}

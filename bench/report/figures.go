@@ -31,6 +31,17 @@ func (f Figure) Max() float64 { return slices.Max(f.Rounds) }
 // String returns the median, without the unit.
 func (f Figure) String() string { return Number(f.Median()) }
 
+// WithSpread returns the median with the lowest and the highest round, as in "7,100 (4,400–9,800)".
+func (f Figure) WithSpread() string {
+	if len(f.Rounds) == 1 {
+		return f.String()
+	}
+	return fmt.Sprintf("%s (%s–%s)", f, Number(f.Min()), Number(f.Max()))
+}
+
+// overlap reports whether the spreads of two figures overlap. If so, their difference may be noise.
+func overlap(a, b Figure) bool { return a.Min() <= b.Max() && b.Min() <= a.Max() }
+
 // Median returns the middle value, or the upper of the two middle values.
 func Median(values []float64) float64 {
 	return slices.Sorted(slices.Values(values))[len(values)/2]
@@ -113,8 +124,8 @@ func (fs Figures) One(terms ...any) (Figure, error) {
 	return picked[0], nil
 }
 
-// Table returns a Markdown table of the medians. The arguments name the fields that head the rows and the columns:
-// "load", "system", "unit" or "x". It is an error if two figures fall into one cell.
+// Table returns a Markdown table of the medians and their spreads. The arguments name the fields that head the rows and
+// the columns: "load", "system", "unit" or "x". It is an error if two figures fall into one cell.
 func (fs Figures) Table(rowField, columnField string) (string, error) {
 	if len(fs) == 0 {
 		return "", fmt.Errorf("the table by %s and %s has no figures", rowField, columnField)
@@ -132,7 +143,7 @@ func (fs Figures) Table(rowField, columnField string) (string, error) {
 		if cells[[2]string{row, column}] != "" {
 			return "", fmt.Errorf("two figures are in row %q, column %q", row, column)
 		}
-		cells[[2]string{row, column}] = f.String()
+		cells[[2]string{row, column}] = f.WithSpread()
 		rows = appendNew(rows, row)
 		columns = appendNew(columns, column)
 	}

@@ -100,6 +100,7 @@ func (r *renderer) functions() template.FuncMap {
 		"number": func(n any) string { return Number(value(n)) },
 		"ratio":  func(a, b Figure) string { return formatRatio(Ratio(a, b)) },
 		"less":   func(a, b Figure) bool { return Ratio(a, b) < 1 },
+		"tied":   overlap,
 		"mul":    func(a, b any) float64 { return value(a) * value(b) },
 		"div":    func(a, b any) float64 { return value(a) / value(b) },
 		"sub":    func(a, b any) float64 { return value(a) - value(b) },

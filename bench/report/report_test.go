@@ -98,3 +98,11 @@ func TestThePageListsALossOnlyIfThereIsOne(t *testing.T) {
 		}
 	}
 }
+
+func TestATableShowsTheSpread(t *testing.T) {
+	const want = "| a | 7,100 (4,400–9,800) | 5 |"
+	got, err := Figures{figure("repeated", "a", 9788, 4351, 7112), figure("once", "a", 5)}.Table("system", "load")
+	if !strings.HasSuffix(got, want) || err != nil {
+		t.Errorf("got %q, %v, want the row %q", got, err, want)
+	}
+}

@@ -28,6 +28,12 @@ type Measurement struct {
 	Figures  `json:"figures"`
 }
 
+// coresOfMachine matches the number of cores in Measurement.Machine.
+var coresOfMachine = regexp.MustCompile(`\d+ cores`)
+
+// Cores returns the size of the machine, as in "2 cores".
+func (m *Measurement) Cores() string { return coresOfMachine.FindString(m.Machine) }
+
 // Load reads a results file. A missing file is an empty one.
 func Load(path string) (*File, error) {
 	text, err := os.ReadFile(path)
