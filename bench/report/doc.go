@@ -24,7 +24,6 @@
 //
 //	number N                          N with two significant digits, such as 12,000
 //	ratio A B                         the median of the round-by-round ratios of two figures, formatted
-//	less A B                          whether that ratio is below 1, for a sentence that depends on the result
 //	tied A B                          whether the spreads of two figures overlap, so that neither wins
 //	mul A B, div A B, sub A B         arithmetic on numbers, or on the medians of figures
 //	join LIST SEPARATOR               strings.Join

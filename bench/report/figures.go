@@ -110,9 +110,51 @@ func (fs Figures) Without(terms ...any) Figures {
 	return slices.DeleteFunc(slices.Clone(fs), func(f Figure) bool { return slices.ContainsFunc(terms, f.matches) })
 }
 
-// Rivals returns the figures of systems other than semserver.
-func (fs Figures) Rivals() Figures {
-	return slices.DeleteFunc(slices.Clone(fs), func(f Figure) bool { return strings.HasPrefix(f.System, "semserver") })
+// Losses returns a Markdown row for each figure of a rival that is ahead of one of the systems. The row has the load,
+// the unit, the rival, and a ratio for each system, which is below 1 if the rival is ahead.
+func (fs Figures) Losses(systems ...string) string {
+	var rows strings.Builder
+	for _, rival := range fs {
+		if strings.HasPrefix(rival.System, "semserver") {
+			continue
+		}
+		load := rival.Load
+		if rival.X != 0 {
+			load += ", " + humanize.Comma(int64(rival.X)) + " a second"
+		}
+
+		cells := []string{load, rival.Unit, rival.System}
+		rivalIsAhead := false
+		for _, system := range systems {
+			ours := fs.Pick(rival.Load, rival.Unit, rival.X, system)
+			if len(ours) == 0 {
+				cells = append(cells, "")
+				continue
+			}
+
+			ratio := advantage(ours[0], rival)
+			if ratio < 1 {
+				rivalIsAhead = true
+			}
+			cell := formatRatio(ratio)
+			if overlap(ours[0], rival) {
+				cell = "tie (" + cell + ")"
+			}
+			cells = append(cells, cell)
+		}
+		if rivalIsAhead {
+			rows.WriteString("| " + strings.Join(cells, " | ") + " |\n")
+		}
+	}
+	return rows.String()
+}
+
+// advantage returns how many times better a is than b. More is better for a rate, and less for everything else.
+func advantage(a, b Figure) float64 {
+	if strings.HasSuffix(a.Unit, "/s") {
+		return Ratio(a, b)
+	}
+	return Ratio(b, a)
 }
 
 // One returns the figure that matches all terms. It is an error if there is none, or more than one.

@@ -99,7 +99,6 @@ func (r *renderer) functions() template.FuncMap {
 	return template.FuncMap{
 		"number": func(n any) string { return Number(value(n)) },
 		"ratio":  func(a, b Figure) string { return formatRatio(Ratio(a, b)) },
-		"less":   func(a, b Figure) bool { return Ratio(a, b) < 1 },
 		"tied":   overlap,
 		"mul":    func(a, b any) float64 { return value(a) * value(b) },
 		"div":    func(a, b any) float64 { return value(a) / value(b) },

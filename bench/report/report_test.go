@@ -84,7 +84,7 @@ func TestEveryMeasurementYieldsAPageByItself(t *testing.T) {
 }
 
 func TestThePageListsALossOnlyIfThereIsOne(t *testing.T) {
-	const row = "| 16 threads | etcd lock, three nodes |"
+	const row = "| 16 threads | grants/s | etcd lock, three nodes |"
 	for rate, want := range map[float64]bool{1: false, 1e9: true} {
 		f := published(t)
 		for i, old := range f.Get("libraries").Figures {
@@ -104,5 +104,27 @@ func TestATableShowsTheSpread(t *testing.T) {
 	got, err := Figures{figure("repeated", "a", 9788, 4351, 7112), figure("once", "a", 5)}.Table("system", "load")
 	if !strings.HasSuffix(got, want) || err != nil {
 		t.Errorf("got %q, %v, want the row %q", got, err, want)
+	}
+}
+
+func TestLossesKnowTiesAndWhichWayIsBetter(t *testing.T) {
+	for _, test := range []struct {
+		unit  string
+		rival []float64
+		want  string
+	}{
+		{"grants/s", []float64{20, 24}, "| load | grants/s | rival |  | 0.50 |\n"},
+		{"grants/s", []float64{11, 15}, "| load | grants/s | rival |  | tie (0.91) |\n"},
+		{"grants/s", []float64{5, 6}, ""},
+		{"median ms", []float64{5, 6}, "| load | median ms | rival |  | 0.50 |\n"},
+		{"median ms", []float64{20, 24}, ""},
+	} {
+		figures := Figures{
+			{Load: "load", System: "semserver", Unit: test.unit, Rounds: []float64{10, 12}},
+			{Load: "load", System: "rival", Unit: test.unit, Rounds: test.rival},
+		}
+		if got := figures.Losses("semserver, not measured", "semserver"); got != test.want {
+			t.Errorf("a rival with %v %s: got %q, want %q", test.rival, test.unit, got, test.want)
+		}
 	}
 }
