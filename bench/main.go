@@ -35,6 +35,7 @@ func measurements() []measurement {
 		{name: "shared", run: shared},
 		{name: "latency", run: latencyCurve},
 		{name: "throughput", run: throughput},
+		{name: "network", run: network},
 		{name: "redis-time", run: redisTime},
 		{name: "idle", run: idle},
 		{name: "handover", run: handover},
