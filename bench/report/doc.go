@@ -24,12 +24,12 @@
 //
 //	number N                          N with two significant digits, such as 12,000
 //	ratio A B                         the median of the round-by-round ratios of two figures, formatted
-//	tied A B                          whether the spreads of two figures overlap, so that neither wins
+//	overlap A B                       whether the spreads of two figures overlap, so that they show no winner
 //	mul A B, div A B, sub A B         arithmetic on numbers, or on the medians of figures
 //	join LIST SEPARATOR               strings.Join
 //	bars NAME TITLE FIGURES           a chart with one bar per system
 //	lines NAME TITLE X Y FIGURES      a chart with one line per system, on logarithmic axes with these labels
 //
-// A template must not state a result in its own words. It computes the number, and asks "tied" before it names a
+// A template must not state a result in its own words. It computes the number, and asks "overlap" before it names a
 // winner. After changing a template, run "make bench ARGS='-publish -only none'".
 package report

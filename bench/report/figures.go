@@ -138,7 +138,7 @@ func (fs Figures) Losses(systems ...string) string {
 			}
 			cell := formatRatio(ratio)
 			if overlap(ours[0], rival) {
-				cell = "tie (" + cell + ")"
+				cell += "?"
 			}
 			cells = append(cells, cell)
 		}

@@ -97,13 +97,13 @@ func (r *renderer) render(paths ...string) (string, error) {
 // functions returns the functions that the package comment describes.
 func (r *renderer) functions() template.FuncMap {
 	return template.FuncMap{
-		"number": func(n any) string { return Number(value(n)) },
-		"ratio":  func(a, b Figure) string { return formatRatio(Ratio(a, b)) },
-		"tied":   overlap,
-		"mul":    func(a, b any) float64 { return value(a) * value(b) },
-		"div":    func(a, b any) float64 { return value(a) / value(b) },
-		"sub":    func(a, b any) float64 { return value(a) - value(b) },
-		"join":   strings.Join,
+		"number":  func(n any) string { return Number(value(n)) },
+		"ratio":   func(a, b Figure) string { return formatRatio(Ratio(a, b)) },
+		"overlap": overlap,
+		"mul":     func(a, b any) float64 { return value(a) * value(b) },
+		"div":     func(a, b any) float64 { return value(a) / value(b) },
+		"sub":     func(a, b any) float64 { return value(a) - value(b) },
+		"join":    strings.Join,
 		"bars": func(name, title string, figures Figures) (string, error) {
 			return r.chart(name, Chart{Kind: "bars", Title: title}, figures)
 		},

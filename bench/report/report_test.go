@@ -107,14 +107,14 @@ func TestATableShowsTheSpread(t *testing.T) {
 	}
 }
 
-func TestLossesKnowTiesAndWhichWayIsBetter(t *testing.T) {
+func TestLossesKnowTheSpreadAndWhichWayIsBetter(t *testing.T) {
 	for _, test := range []struct {
 		unit  string
 		rival []float64
 		want  string
 	}{
 		{"grants/s", []float64{20, 24}, "| load | grants/s | rival |  | 0.50 |\n"},
-		{"grants/s", []float64{11, 15}, "| load | grants/s | rival |  | tie (0.91) |\n"},
+		{"grants/s", []float64{11, 15}, "| load | grants/s | rival |  | 0.91? |\n"},
 		{"grants/s", []float64{5, 6}, ""},
 		{"median ms", []float64{5, 6}, "| load | median ms | rival |  | 0.50 |\n"},
 		{"median ms", []float64{20, 24}, ""},
