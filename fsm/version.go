@@ -8,7 +8,7 @@ import "fmt"
 // follows, and the format of snapshots. The leader writes the newest version that all nodes implement into each
 // entry. Like etcd's cluster version, the version of the state follows the log and never decreases.
 //
-// Version 1 is frozen, so a change to any of the three needs version 2:
+// Version 1 is frozen from 0.1.0 on, so a change to any of the three needs version 2:
 //
 //  1. Set NewestVersion to 2, and record its checksums in version_test.go. Those of version 1 must not change.
 //  2. Make a changed rule conditional on State.version, so that all nodes switch at the same entry.
