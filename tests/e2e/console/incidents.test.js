@@ -91,6 +91,7 @@ browserTest("two customers in debt, while nobody waits", async (t, open) => {
   const { server, spend } = await startGateway(t);
   await spend("cust-9", 30_000);
   await spend("cust-400", 40_000);
+  await server.post("llm", "resize", { budget: 1_800_000, budget_period_ms: 60_000 });
 
   const page = await open(server, "/semaphores/llm");
   await page.getByText("Group budget spent").waitFor();
@@ -99,6 +100,10 @@ browserTest("two customers in debt, while nobody waits", async (t, open) => {
     /“cust-400” has spent .* in 9h 3\dm.*“cust-9” has spent .* in 4h 4\dm/,
   );
   await says(column(section(page, "Groups"), "Why it waits"), /^Spent .* in 9h 3\dm\.\nSpent .* in 4h 4\dm\.\n–/);
+
+  // The change of the shared budget is not the cause.
+  await says(section(page, "Recent events"), /Budget 1,800,000/);
+  assert.doesNotMatch(await section(page, "Why requests wait").textContent(), /Last change/);
 });
 
 browserTest("a stuck holder", async (t, open) => {

@@ -54,7 +54,8 @@ function LastChange({ history: { events, now_ms }, remedies }) {
   if (!remedy) return null;
 
   // "rate" also stands for "rate_burst", and a group's "limit" for the semaphore's "group_limit".
-  const related = (event) => (event.changes ?? []).filter(({ setting }) => setting.includes(remedy.edit));
+  const prefixIn = (event) => (remedy.group && event.type === "resized" ? `group_${remedy.edit}` : remedy.edit);
+  const related = (event) => (event.changes ?? []).filter(({ setting }) => setting.startsWith(prefixIn(event)));
   const applies = ({ type, group }) =>
     type === "resized" || (type === "group_changed" && group === remedy.group?.group);
   const event = events.findLast((event) => applies(event) && related(event).length > 0);
