@@ -24,7 +24,7 @@ var (
 )
 
 // foreignFlags belong to other programs, and appear in a sentence without the program's name.
-var foreignFlags = []string{"--cacert", "--force-new-cluster", "--set", "--upgrade", "--values"}
+var foreignFlags = []string{"--cacert", "--force-new-cluster", "--foreground", "--set", "--upgrade", "--values"}
 
 // TestMarkdownNamesOnlyExistingFlags also covers sentences and tables, whose commands no test runs.
 func TestMarkdownNamesOnlyExistingFlags(t *testing.T) {
