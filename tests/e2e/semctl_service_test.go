@@ -88,9 +88,12 @@ func TestSemctlServicesStartEightAtOnceAndOutliveTheServer(t *testing.T) {
 	for _, p := range ready {
 		p.Process.Signal(syscall.SIGTERM)
 	}
+
+	// The only line is about the script's sleep. None is about the server.
+	const want = "semctl: jobs: the command exited with status 7; stopping the processes that it left behind\n"
 	for _, p := range ready {
-		if output := p.wantExit(7).output.String(); output != "" {
-			t.Errorf("got output %q, want none", output)
+		if output := p.wantExit(7).output.String(); output != want {
+			t.Errorf("got output %q, want %q", output, want)
 		}
 	}
 }
