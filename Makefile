@@ -226,7 +226,7 @@ track-record: redis ## Bring back each serious bug of the past, and check that i
 	GO='$(GO)' tests/faults/trackrecord/run $(BUGS)
 
 .PHONY: bench
-bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine (about 28 minutes; ARGS='-h' lists options)
+bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine (about 26 minutes; ARGS='-h' lists options)
 	@tools/install javac mvn
 	@tools/install-pinned redis8 java21 || echo "Using the Redis and the Java on the PATH instead."
 	$(GO) -C bench build -o ../.cache/bench/bench .
