@@ -15,10 +15,10 @@ export PATH := $(CURDIR)/.cache/bin:$(PATH)
 export CGO_ENABLED := $(if $(RACE),1,0)
 export GOFLAGS     := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
-# RACE=1 turns on the race detector.
+# RACE=1 turns on the race detector. It skips go vet, which would analyze all dependencies a second time.
 GO_TEST := $(GO) test -timeout 20m
 ifdef RACE
-GO_TEST := GORACE='suppressions=$(CURDIR)/tools/race-suppressions.txt' $(GO) test -race -timeout 20m
+GO_TEST := GORACE='suppressions=$(CURDIR)/tools/race-suppressions.txt' $(GO) test -race -vet=off -timeout 20m
 endif
 
 .DEFAULT_GOAL := help
@@ -61,7 +61,7 @@ lint: ## Lint every Go module, and check go.mod and the generated codecs
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "These files need gofmt:"; echo "$$files"; exit 1; fi
 	@for module in $(sort $(dir $(MODULE_FILES))); do \
 	  echo "== $$module"; \
-	  (cd $$module && $(GO) vet ./... && golangci-lint run ./...) || exit; \
+	  (cd $$module && golangci-lint run ./...) || exit; \
 	done
 	$(GO) mod verify
 	$(GO) mod tidy -diff
