@@ -55,7 +55,10 @@ test: redis ## Run the tests that are next to the code, and check the documentat
 # The module in tests/docs/testdata is left out, because it compiles only with a block from a page.
 MODULE_FILES = $(shell find . \( -name '.?*' -o -name node_modules -o -name testdata \) -prune -o -name go.mod -print)
 
+# Each clone needs a cache of its own. In a shared one, golangci-lint finds the results of another clone, with paths that no
+# exclusion matches.
 .PHONY: lint
+lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/.cache/golangci-lint
 lint: ## Lint every Go module, and check go.mod and the generated codecs
 	@tools/install-pinned golangci-lint
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "These files need gofmt:"; echo "$$files"; exit 1; fi
