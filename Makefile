@@ -242,6 +242,7 @@ nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
 	step() { echo "== make $$* (after $${SECONDS}s)"; $(MAKE) "$$@" || failed+=$$'\n'"  make $$*"; }; \
 	step test PKG=./redisbackend/internal/script ARGS='-model-seeds=1000 -recipe-seeds=200'; \
 	step test-redis-clients ARGS=-all; \
+	step test-e2e RACE=1; \
 	step test-valkey; \
 	step test-image; \
 	step test-release; \
