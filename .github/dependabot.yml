@@ -25,9 +25,6 @@ updates:
       # Not every module proxy serves the newer versions. RELEASING.md has the steps of the upgrade.
       - dependency-name: github.com/hashicorp/raft-wal
         update-types: ["version-update:semver-minor", "version-update:semver-patch"]
-      # 9.24.1 fails TestClusterFailover; see refreshMasters in redisbackend/internal/conn.
-      - dependency-name: github.com/redis/go-redis/v9
-        update-types: ["version-update:semver-minor", "version-update:semver-patch"]
 
   # After an update of the console's packages, run "make console" and commit the bundle.
   - package-ecosystem: npm
