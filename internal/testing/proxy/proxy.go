@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // state selects how the proxy treats traffic.
@@ -35,6 +36,8 @@ type Proxy struct {
 	accepted   atomic.Int64
 	open       atomic.Int64
 
+	replicationDelay atomic.Int64 // a time.Duration
+
 	mu      sync.Mutex
 	targets []string // never empty; the first one gets the next connection
 	state   state
@@ -49,6 +52,12 @@ type byteLimit struct {
 	set       bool
 	replies   bool // count reply bytes instead of request bytes
 	remaining int
+}
+
+// exchange is what the two directions of a connection share.
+type exchange struct {
+	awaitingReply atomic.Bool // the last bytes came from the client
+	isReplica     atomic.Bool // the client has sent PSYNC
 }
 
 // Start starts a proxy on a free loopback port.
@@ -104,6 +113,10 @@ func (p *Proxy) Held() int64 { return p.held.Load() }
 
 // DropReplies forwards requests but discards replies.
 func (p *Proxy) DropReplies() { p.set(droppingReplies) }
+
+// DelayReplication delays what a Redis master sends to its replicas, and leaves its other connections alone. The proxy
+// sleeps for d after each read, so light traffic arrives after between d and twice d.
+func (p *Proxy) DelayReplication(d time.Duration) { p.replicationDelay.Store(int64(d)) }
 
 // Shut closes existing and new connections, as if the server were down.
 func (p *Proxy) Shut() {
@@ -232,25 +245,33 @@ func (p *Proxy) serve(client net.Conn, target string) {
 		return
 	}
 	defer p.untrack(server)
-	var awaitingReply atomic.Bool
+	var shared exchange
 	var replies sync.WaitGroup
 	replies.Go(func() {
-		p.forward(server, client, true, &awaitingReply)
+		p.forward(server, client, true, &shared)
 		_ = client.Close()
 	})
-	p.forward(client, server, false, &awaitingReply)
+	p.forward(client, server, false, &shared)
 	_ = server.Close()
 	replies.Wait()
 }
 
 // forward copies one direction until either side closes.
-func (p *Proxy) forward(from io.Reader, to io.Writer, replies bool, awaitingReply *atomic.Bool) {
+func (p *Proxy) forward(from io.Reader, to io.Writer, replies bool, shared *exchange) {
 	buf := make([]byte, 16<<10)
 	for {
 		n, err := from.Read(buf)
-		if n > 0 && awaitingReply.Swap(!replies) && replies {
+		if n > 0 && shared.awaitingReply.Swap(!replies) && replies {
 			p.roundTrips.Add(1)
 		}
+
+		if !replies && bytes.Contains(buf[:n], []byte("\r\nPSYNC\r\n")) {
+			shared.isReplica.Store(true)
+		}
+		if replies && shared.isReplica.Load() {
+			time.Sleep(time.Duration(p.replicationDelay.Load()))
+		}
+
 		if n > 0 && !p.deliver(to, buf[:n], replies) {
 			return
 		}

@@ -15,6 +15,8 @@ const (
 // Cluster is a Redis Cluster of three masters, each with a replica.
 type Cluster struct {
 	Servers []*Server // the three initial masters, then their replicas
+
+	proxied bool
 }
 
 // RunCluster starts a Redis Cluster and waits until it is healthy. It runs until the test ends.
@@ -22,6 +24,16 @@ func RunCluster(t testing.TB, settings ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{}
 	if err := c.start(t, settings); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// RunProxiedCluster is like RunCluster, but each node has a [Server.Proxy]. The cluster bus bypasses the proxies.
+func RunProxiedCluster(t testing.TB) *Cluster {
+	t.Helper()
+	c := &Cluster{proxied: true}
+	if err := c.start(t, nil); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -37,6 +49,11 @@ func (c *Cluster) start(t testing.TB, settings []string) error {
 		s, err := New(dir, args...)
 		if err != nil {
 			return err
+		}
+		if c.proxied {
+			if err := s.addProxy(t); err != nil {
+				return err
+			}
 		}
 		c.Servers = append(c.Servers, s)
 		t.Cleanup(s.Kill)
@@ -54,14 +71,14 @@ func (c *Cluster) start(t testing.TB, settings []string) error {
 
 // meet joins the nodes into one cluster.
 func (c *Cluster) meet() error {
-	host, port, _ := strings.Cut(c.Servers[0].Addr, ":")
+	port := c.Servers[0].Field("tcp_port") // not that of a proxy, because the port of the cluster bus follows from it
 	for i, s := range c.Servers {
 		if _, err := s.Do("CLUSTER", "SET-CONFIG-EPOCH", i+1); err != nil {
 			return fmt.Errorf("set config epoch: %w", err)
 		}
 	}
 	for _, s := range c.Servers[1:] {
-		if _, err := s.Do("CLUSTER", "MEET", host, port); err != nil {
+		if _, err := s.Do("CLUSTER", "MEET", IP(), port); err != nil {
 			return fmt.Errorf("meet: %w", err)
 		}
 	}

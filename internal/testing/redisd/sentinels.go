@@ -24,6 +24,8 @@ sentinel parallel-syncs %[1]s 2
 type Sentinels struct {
 	Servers  []*Server // the initial master, then its replicas
 	Watchers []*Server // the Sentinels
+
+	proxied bool
 }
 
 // RunSentinels starts a Sentinel deployment and waits until it is healthy. It runs until the test ends.
@@ -37,12 +39,27 @@ func RunSentinels(t testing.TB, settings ...string) *Sentinels {
 	return s
 }
 
+// RunProxiedSentinels is like RunSentinels, but the master and the replicas each have a [Server.Proxy].
+func RunProxiedSentinels(t testing.TB) *Sentinels {
+	t.Helper()
+	s := &Sentinels{proxied: true}
+	if err := s.start(t, nil); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
 func (s *Sentinels) start(t testing.TB, settings []string) error {
 	dir := t.TempDir()
 	for range 3 {
 		r, err := New(dir, append([]string{"--repl-diskless-sync-delay", "0"}, settings...)...)
 		if err != nil {
 			return err
+		}
+		if s.proxied {
+			if err := r.addProxy(t); err != nil {
+				return err
+			}
 		}
 		if len(s.Servers) > 0 {
 			host, port, _ := strings.Cut(s.Servers[0].Addr, ":")

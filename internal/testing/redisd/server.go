@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/process"
+	"github.com/semserver/semserver/internal/testing/proxy"
 	"github.com/semserver/semserver/internal/testing/resptest"
 )
 
@@ -29,6 +30,10 @@ func Durable() []string { return []string{"--appendonly", "yes", "--appendfsync"
 type Server struct {
 	Addr string // host:port
 	Dir  string // data directory
+
+	// Proxy listens on Addr and carries all connections to the server, even those of its replicas. It is nil unless the
+	// server is from RunProxiedSentinels or RunProxiedCluster.
+	Proxy *proxy.Proxy
 
 	args []string         // command-line arguments
 	proc *process.Process // nil unless the server was started
@@ -65,6 +70,21 @@ func Run(t testing.TB, settings ...string) *Server {
 		t.Fatal(err)
 	}
 	return s
+}
+
+// addProxy puts a proxy in front of a server that has not started yet. The server announces the proxy's address.
+func (s *Server) addProxy(t testing.TB) error {
+	listener, err := net.Listen("tcp", FreeAddr())
+	if err != nil {
+		return fmt.Errorf("start proxy: %w", err)
+	}
+	s.Proxy = proxy.Serve(listener, s.Addr)
+	t.Cleanup(func() { _ = s.Proxy.Close() })
+
+	s.Addr = s.Proxy.Addr
+	host, port, _ := strings.Cut(s.Addr, ":")
+	s.args = append(s.args, "--replica-announce-ip", host, "--replica-announce-port", port, "--cluster-announce-port", port)
+	return nil
 }
 
 // Start runs the server and returns once it accepts connections and has loaded its data.
