@@ -243,6 +243,7 @@ nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
 	step test PKG=./redisbackend/internal/script ARGS='-model-seeds=1000 -recipe-seeds=200'; \
 	step test-redis-clients ARGS=-all; \
 	step test-e2e RACE=1; \
+	step test-faults RACE=1; \
 	step test-valkey; \
 	step test-image; \
 	step test-release; \

@@ -53,6 +53,7 @@ func Open(cfg Config) (*Engine, error) {
 	options.Library = env.caller.Library.Source
 	options.Check = env.caller.Library.CheckACL(env.layout)
 	options.CounterKeys = env.layout.WriteCounters(env.caller.ID)
+	options.TouchFunction = env.caller.Library.TouchFunction()
 	options.Channel = env.layout.Channel(env.caller.ID)
 	options.OnMessage = e.workers.wake
 	options.Logger = cfg.Logger
@@ -134,6 +135,7 @@ func (e *Engine) Report() []Field {
 		{"redis_server_version", e.client.Version()},
 		{"redis_library", e.env.caller.Library.Name},
 		{"redis_prefix", e.env.Prefix},
+		{"redis_awaited_replicas", strconv.Itoa(e.client.AwaitedReplicas())},
 		{"redis_write_losses", strconv.FormatInt(e.client.LostWrites(), 10)},
 		{"redis_waiters", strconv.FormatInt(e.env.waiters.Load(), 10)},
 	}

@@ -125,6 +125,7 @@ func (c *config) redisFlags() *pflag.FlagSet {
 	f.Var(text(&r.Redis.KeyFile, "FILE"), "redis-key", "PEM private key for --redis-cert")
 	f.Var(text(&r.Redis.ServerName, "NAME"), "redis-server-name", "Name to expect in Redis's certificate (default: the dialed host)")
 	f.Var(duration(&r.Redis.Timeout), "redis-timeout", "Timeout for connecting to Redis and for each reply")
+	f.BoolVar(&r.Redis.IgnoreReplicas, "redis-ignore-replicas", false, "Answer before Redis's replicas have a grant; faster, but a failover can then exceed a limit")
 	testFlag(f, duration(&r.ReconcileEvery), "reconcile-every", "Interval between checks for lost permits")
 	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore must stay unchanged before its lost permits are restored")
 	return f

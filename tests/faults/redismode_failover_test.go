@@ -121,8 +121,8 @@ func TestRedisModeLoadSurvivesClusterFailover(t *testing.T) {
 
 // testMasterCrash kills the master of k under load.
 func testMasterCrash(t *testing.T, servers testserver.Nodes, old *redisd.Server, replicas int, awaitNewMaster func() *redisd.Server) {
-	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 2, Clients: 12, Retry: true, Lossy: true})
-	awaitReplication(t, old, replicas)
+	awaitReplicasInSync(replicas, servers...)
+	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 2, Clients: 12, Retry: true})
 	l.AwaitGrants(100)
 	old.Kill()
 	master := awaitNewMaster()
@@ -165,7 +165,7 @@ func TestRedisModeLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 func TestRedisModeClusterFailoverThatLosesWritesIsDetected(t *testing.T) {
 	t.Parallel()
 	c := redisd.RunCluster(t)
-	s := testserver.StartRedisMode(t, c.URL())
+	s := testserver.StartRedisMode(t, c.URL(), "--redis-ignore-replicas")
 	old := clusterMaster(t, c)
 	replica, err := c.Replica(old)
 	noError(t, err)

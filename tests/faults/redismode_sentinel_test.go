@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/redismode"
@@ -19,6 +20,7 @@ import (
 // missingMinReplicas is part of the warning about a master that accepts writes without its replicas.
 const missingMinReplicas = "set min-replicas-to-write"
 
+// The script is for raw clients, and for servers that do not wait for replicas.
 func TestRedisModeDocumentedFailoverLosesNothing(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t, "--min-replicas-to-write", "1")
@@ -27,7 +29,7 @@ func TestRedisModeDocumentedFailoverLosesNothing(t *testing.T) {
 		// With the default periods, the Sentinels would take 10 to 20 s to demote the old master.
 		sentinel.MustDo(t, "SENTINEL", "DEBUG", "INFO-PERIOD", 500, "PUBLISH-PERIOD", 500)
 	}
-	servers := redismode.StartServers(t, 2, s.URL())
+	servers := redismode.StartServers(t, 2, s.URL(), "--redis-ignore-replicas")
 	c := servers[0].Dial()
 	held := c.Acquire("other", "CAPACITY", 1, "LEASE", forever)
 	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 3, Clients: 12, Retry: true})
@@ -75,7 +77,7 @@ func TestRedisModeOldSideOfPartitionStopsRenewing(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
 	p := newPartition(t, s)
-	minority := p.startInMinority(s.URL())
+	minority := p.startInMinority(s.URL(), "--redis-ignore-replicas")
 	majority := testserver.StartRedisMode(t, s.URL())
 	a := minority.Dial()
 	b := majority.Dial()
@@ -129,12 +131,13 @@ func newPartition(t *testing.T, s *redisd.Sentinels) *partition {
 }
 
 // startInMinority starts a server on the side of the old master.
-func (p *partition) startInMinority(url string) *testserver.Node {
+func (p *partition) startInMinority(url string, flags ...string) *testserver.Node {
 	file := filepath.Join(p.t.TempDir(), "password")
 	noError(p.t, os.WriteFile(file, []byte("secret\n"), 0o600))
 	url = strings.Replace(url, "://", "://minority@", 1)
-	return testserver.StartRedisMode(p.t, url, "--hold", shortHold, "--redis-password-file", file,
+	flags = append(flags, "--hold", shortHold, "--redis-password-file", file,
 		"--redis-sentinel-username", "minority", "--redis-sentinel-password-file", file)
+	return testserver.StartRedisMode(p.t, url, flags...)
 }
 
 func (p *partition) cutReplication() {
@@ -166,7 +169,12 @@ func (p *partition) setRules(rules ...any) {
 func TestRedisModeMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
-	c := testserver.StartRedisMode(t, s.URL()).Dial()
+	s.Servers[0].MustDo(t, "ACL", "SETUSER", "nowait", "on", ">secret", "~*", "&*", "+@all", "-wait")
+	waiting := testserver.StartRedisMode(t, s.URL())
+	ignoring := testserver.StartRedisMode(t, s.URL(), "--redis-ignore-replicas")
+	refused := testserver.StartRedisMode(t, strings.Replace(s.URL(), "://", "://nowait:secret@", 1))
+	servers := testserver.Nodes{waiting, ignoring, refused}
+
 	s.Watchers[1].Kill()
 	s.Watchers[2].Kill()
 	testutil.Until(t, "the last Sentinel misses the others", func() bool {
@@ -174,12 +182,21 @@ func TestRedisModeMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
 		return err != nil
 	})
 
-	awaitHealthCheck(t, s.Servers[0])
-	awaitReady(c)
-	c.Acquire("k", "CAPACITY", 1)
+	// A Sentinel counts as reached for 1.5 seconds, and each server checks once a second.
+	time.Sleep(3 * time.Second)
+	for _, server := range servers {
+		c := server.Dial()
+		awaitReady(c)
+		c.Acquire("k", "CAPACITY", len(servers))
+	}
+	awaitReplicasInSync(2, waiting)
+	awaitReplicasInSync(0, ignoring, refused)
+	wantLogged(t, refused, "Redis refuses WAIT")
 
 	s.Servers[2].Kill()
-	awaitNotReady(c, "no Sentinel confirms it")
+	for _, server := range servers {
+		awaitNotReady(server.Dial(), "no Sentinel confirms it")
+	}
 }
 
 // awaitHealthCheck waits until the only server of r has begun and finished a health check. That server must be idle,

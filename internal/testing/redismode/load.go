@@ -20,7 +20,6 @@ type LoadConfig struct {
 	Permits  int64 // per acquire; default 1
 	NoPause  bool  // release at once instead of after a millisecond
 	Retry    bool  // expect outages of Redis or of a server; otherwise every error fails the test
-	Lossy    bool  // Redis may lose acknowledged writes, and so exceed the capacity
 }
 
 // Load is a running set of clients. It fails the test if they ever hold more than the capacity.
@@ -83,7 +82,7 @@ func (l *Load) Loop(name string, step func(holder string) error) {
 
 // Use simulates the work that permits protect.
 func (l *Load) Use(permits int64) {
-	if held := l.held.Add(permits); held > l.Capacity && !l.Lossy {
+	if held := l.held.Add(permits); held > l.Capacity {
 		l.t.Errorf("%d permits are held, want at most %d", held, l.Capacity)
 	}
 	if !l.NoPause {
@@ -132,11 +131,7 @@ type loadClient struct {
 }
 
 func (c *loadClient) acquireAndRelease(holder string) error {
-	lease := Forever
-	if c.Lossy {
-		lease = 1000 // frees a permit whose release was lost
-	}
-	reply, _, err := c.do("SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", c.Permits, "WAIT", Forever, "LEASE", lease)
+	reply, _, err := c.do("SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", c.Permits, "WAIT", Forever, "LEASE", Forever)
 	if err == nil {
 		_, err = resptest.AsGrant(reply)
 	}
@@ -148,8 +143,7 @@ func (c *loadClient) acquireAndRelease(holder string) error {
 	c.Use(c.Permits)
 
 	reply, uncertain, err := c.do("SEM.RELEASE", "k", holder)
-	mayBeGone := uncertain || c.Lossy
-	if reply == int64(1) || (reply == int64(0) && mayBeGone) {
+	if reply == int64(1) || (reply == int64(0) && uncertain) {
 		return nil
 	}
 	return fmt.Errorf("release %s: got %v, %v, want 1", holder, reply, err)

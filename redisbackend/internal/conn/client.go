@@ -55,9 +55,11 @@ type Client struct {
 	warnInfo     sync.Once   // the warning that INFO is refused
 	warnEviction sync.Once   // the warning about maxmemory-policy
 	warnReplicas sync.Once   // the warning about min-replicas-to-write
+	warnWait     sync.Once   // the warning that WAIT is refused
 
-	logMu      sync.Mutex // guards lastLogged
-	lastLogged string     // the last message of logReadiness
+	logMu          sync.Mutex // guards the fields below
+	lastLogged     string     // the last message of logReadiness
+	loggedReplicas int        // the last number that logReplicasLocked has logged
 }
 
 // Open connects to Redis and waits for the first health checks, or until ctx is done. It returns a
@@ -198,7 +200,7 @@ func (c *Client) listMasters() []*master {
 	return slices.Collect(maps.Values(c.masters))
 }
 
-// logReadiness logs the result of Ready if it has changed.
+// logReadiness logs the results of Ready and AwaitedReplicas if they have changed.
 func (c *Client) logReadiness() {
 	if !c.opened.Load() || c.ctx.Err() != nil {
 		return
@@ -223,4 +225,5 @@ func (c *Client) logReadiness() {
 		c.lastLogged = message
 		c.opts.Logger.Log(c.ctx, level, message, "url", c.opts.Target.String(), detail)
 	}
+	c.logReplicasLocked()
 }

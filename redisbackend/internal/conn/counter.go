@@ -29,7 +29,7 @@ type writeCounter struct {
 
 // counterState is what the Client knows about the key of a writeCounter.
 type counterState struct {
-	// value is the highest value that Redis has returned since the last loss.
+	// value is the highest value that a confirmed pipeline has returned since the last loss.
 	// Invariant: the key has at least this value, unless Redis has lost writes.
 	value int64
 	// losses counts the detected losses. Values from before and after a loss cannot be compared.
@@ -42,6 +42,10 @@ type increment struct {
 	before  counterState // from before the command was sent; concurrent pipelines may run in any order
 	by      int64
 	cmd     *redis.IntCmd
+
+	// unconfirmed means that the value may count pipelines that the replicas lack. Their calls have not succeeded yet,
+	// so a failover that drops those pipelines loses no acknowledged write.
+	unconfirmed bool
 }
 
 // add appends an INCRBY to a pipeline. Pass the result to checkIncrement after the pipeline has run.
@@ -63,7 +67,9 @@ func (w *writeCounter) record(inc increment, value int64) (lost bool) {
 		w.known = counterState{value: value, losses: w.known.losses + 1}
 		return true
 	}
-	w.known.value = max(w.known.value, value)
+	if !inc.unconfirmed {
+		w.known.value = max(w.known.value, value)
+	}
 	return false
 }
 

@@ -25,13 +25,15 @@
 //
 // # Failovers
 //
-// Redis replicates asynchronously, so a failover can lose acknowledged writes. The Client cannot prevent
-// that. It detects the loss (counter.go), and it stops using a master that the Sentinels may have
-// replaced (sentinel.go).
+// Redis replicates asynchronously, so a pipeline ends with a WAIT for the replicas that are in sync. If
+// they do not confirm the pipeline in time, its calls have an unknown outcome (replicas.go).
+//
+// A failover to a replica that was out of sync can still lose acknowledged writes. The Client detects the
+// loss (counter.go), and it stops using a master that the Sentinels may have replaced (sentinel.go).
 //
 // # Permissions
 //
 // The Client needs TIME, INCRBY, PEXPIRE, FCALL and FUNCTION LOAD. It also needs SELECT for a database other
-// than 0, and CLUSTER SLOTS on a Redis Cluster. It does without HELLO, CLIENT SETNAME, INFO and SUBSCRIBE if
-// Redis refuses them.
+// than 0, and CLUSTER SLOTS on a Redis Cluster. It does without HELLO, CLIENT SETNAME, INFO, WAIT and SUBSCRIBE
+// if Redis refuses them.
 package conn

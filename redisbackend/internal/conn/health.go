@@ -28,6 +28,8 @@ type status struct {
 	redisTime time.Time     // the reply to TIME
 	localTime time.Time     // when that reply arrived
 	counter   *writeCounter // nil if the master owns none of Options.CounterKeys
+
+	awaitedReplicas int // how many replicas must confirm a call
 }
 
 // now estimates the master's clock in Unix milliseconds.
@@ -86,7 +88,7 @@ func (m *master) loadLibraryAndProbe() (status, error) {
 	return m.probe()
 }
 
-// probe checks in one round trip that the master can execute calls.
+// probe checks that the master can execute calls. That takes one round trip, and a second one if there are replicas.
 func (m *master) probe() (status, error) {
 	c := m.client
 	pipe := m.rdb.Pipeline()
@@ -100,6 +102,7 @@ func (m *master) probe() (status, error) {
 	var inc increment
 	if counter != nil {
 		inc = counter.add(m.ctx, pipe, 0)
+		inc.unconfirmed = true
 	}
 
 	_, _ = pipe.Exec(m.ctx) // each command has its own error
@@ -133,8 +136,10 @@ func (m *master) probe() (status, error) {
 		m.logMemory(isReply(inc.cmd.Err(), "OOM "))
 	}
 
+	following := info.followingReplicas()
+	inSync := m.checkReplicas(following, counter)
 	if c.sentinels != nil {
-		if err := c.sentinels.checkMaster(info.followingReplicas()); err != nil {
+		if err := c.sentinels.checkMaster(following, inSync); err != nil {
 			return status{}, err
 		}
 	}
@@ -143,10 +148,16 @@ func (m *master) probe() (status, error) {
 		c.warnAboutSettings(info)
 	} else {
 		c.warnInfo.Do(func() {
-			c.opts.Logger.Warn("cannot read INFO, so Redis's settings are not checked", "error", infoErr)
+			c.opts.Logger.Warn("cannot read INFO, so Redis's settings are not checked, and requests do not wait for replicas", "error", infoErr)
 		})
 	}
-	return status{version: info.get("redis_version"), redisTime: timeCmd.Val(), localTime: arrived, counter: counter}, nil
+	return status{
+		version:         info.get("redis_version"),
+		redisTime:       timeCmd.Val(),
+		localTime:       arrived,
+		counter:         counter,
+		awaitedReplicas: m.awaitedReplicas,
+	}, nil
 }
 
 // checkResult returns an error unless the call of Options.Check has found the master usable.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -33,7 +34,11 @@ type master struct {
 	recheck     chan struct{} // requests a health check
 	checked     chan struct{} // closed after the first health check
 	checkedOnce sync.Once
-	outOfMemory bool // as of the last health check that passed; only health checks use it
+
+	// Only health checks use these fields.
+	outOfMemory     bool      // as of the last health check that passed
+	awaitedReplicas int       // as in status, but kept while the checks fail
+	confirmedAt     time.Time // when that many replicas last confirmed a check's write
 }
 
 // newMaster returns a master that fails calls until it gets a healthy status.
@@ -131,8 +136,12 @@ func (m *master) send(ctx context.Context, calls []Call) int {
 	if status.counter != nil {
 		inc = status.counter.add(ctx, pipe, 1)
 	}
+	wait := m.addWait(ctx, pipe, status.awaitedReplicas)
 	cmds, _ := pipe.Exec(ctx) // each command has its own error
+
+	confirmed := int(wait.Val()) >= status.awaitedReplicas
 	if status.counter != nil {
+		inc.unconfirmed = !confirmed
 		m.client.checkIncrement(inc)
 	}
 
@@ -140,6 +149,10 @@ func (m *master) send(ctx context.Context, calls []Call) int {
 	defer m.delivering.Add(-1)
 	for i, cmd := range cmds[:sent] {
 		reply, err := cmd.(*redis.StringCmd).Result()
+		if err == nil && !confirmed {
+			reply = ""
+			err = errUnconfirmed
+		}
 		if err != nil {
 			notify(m.recheck)
 			notify(m.client.refresh)

@@ -30,6 +30,8 @@ type Options struct {
 
 	// Timeout limits each dial, write and read.
 	Timeout time.Duration
+	// IgnoreReplicas completes a call without waiting until the replicas have it.
+	IgnoreReplicas bool
 
 	// Library is the source of a Redis function library. It is loaded on every master where Check
 	// fails with "Function not found".
@@ -41,6 +43,9 @@ type Options struct {
 	// CounterKeys yields keys that only this Client writes to. Each master uses the first one that it owns to
 	// detect lost writes, and to test that it accepts writes. Yield one key for each hash slot that calls can use.
 	CounterKeys iter.Seq[string]
+	// TouchFunction names a function of Library that adds 0 to a counter key. Health checks use that write to test the
+	// replicas. The function needs the flag allow-oom: a full Redis refuses a plain INCRBY, but still runs some calls.
+	TouchFunction string
 
 	// OnMessage is called from one goroutine with the messages published on Channel. It must not
 	// block. Messages are lost while the subscription is down.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,11 @@ const (
 	lookupInterval = time.Second
 	// discoveryInterval is how often the list of Sentinels is refreshed while the master has all its replicas.
 	discoveryInterval = time.Minute
+
+	// A Sentinel pings its peers every second, and sends them a hello message every two; see isReached. The first limit
+	// is below replicaGrace, so that a master in a partition is out of use before calls stop waiting for its replicas.
+	maxPingAgeMillis  = 1500
+	maxHelloAgeMillis = 4000
 )
 
 func (c *Client) openSentinel() {
@@ -98,13 +104,14 @@ type sentinels struct {
 	mostReplicas int       // the highest number of replicas that has followed a master
 }
 
-// checkMaster returns ErrUnavailable if the master may have been replaced. replicas is how many follow it now.
+// checkMaster returns ErrUnavailable if the master may have been replaced. following is how many replicas
+// follow the master according to INFO, and inSync is the result of checkReplicas.
 //
 // A failover takes a replica away from the master. A master that has all its replicas therefore needs no
 // confirmation, and stays in use even if all Sentinels are down.
-func (s *sentinels) checkMaster(replicas int) error {
-	s.mostReplicas = max(s.mostReplicas, replicas)
-	hasAllReplicas := replicas > 0 && replicas == s.mostReplicas
+func (s *sentinels) checkMaster(following, inSync int) error {
+	s.mostReplicas = max(s.mostReplicas, following)
+	hasAllReplicas := inSync > 0 && inSync == s.mostReplicas
 	if !hasAllReplicas {
 		return s.confirm()
 	}
@@ -154,7 +161,7 @@ func (s *sentinels) ask(addr, master string) (peers []string, err error) {
 		return nil, err
 	}
 	for _, other := range others {
-		if !strings.Contains(other["flags"], "s_down") {
+		if isReached(other) {
 			peers = append(peers, net.JoinHostPort(other["ip"], other["port"]))
 		}
 	}
@@ -166,6 +173,16 @@ func (s *sentinels) ask(addr, master string) (peers []string, err error) {
 		return nil, fmt.Errorf("it reaches only %d of %d Sentinels", reached, total)
 	}
 	return peers, nil
+}
+
+// isReached reports whether a Sentinel has recently heard from a peer, which is an element of SENTINEL SENTINELS.
+//
+// The pings show that a partition has begun. The flag s_down would show that only when the other side starts its
+// failover. When the partition ends, the pings succeed first, but only a hello message names the new master.
+func isReached(peer map[string]string) bool {
+	pingAge, _ := strconv.Atoi(peer["last-ok-ping-reply"])
+	helloAge, _ := strconv.Atoi(peer["last-hello-message"])
+	return pingAge <= maxPingAgeMillis && helloAge <= maxHelloAgeMillis
 }
 
 // connect returns a new client for one Sentinel. go-redis does not expose the one that it uses.

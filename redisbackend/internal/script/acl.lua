@@ -13,6 +13,7 @@ local COMMANDS = {
   HRANDFIELD = 1,
   HSCAN = 2,
   HSET = 3,
+  INCRBY = 2,
   LLEN = 1,
   LTRIM = 3,
   PERSIST = 1,

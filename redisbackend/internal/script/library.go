@@ -90,3 +90,6 @@ func (l *Library) CheckACL(layout *Layout) []any {
 func (l *Library) CheckTransaction(layout *Layout) []any {
 	return []any{"FCALL", l.Name + "_check_transaction", 0, layout.Permits("example")}
 }
+
+// TouchFunction returns the name of a function that adds 0 to its only key, even on a full Redis.
+func (l *Library) TouchFunction() string { return l.Name + "_touch" }

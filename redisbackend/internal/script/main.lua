@@ -287,6 +287,9 @@ local function execute_once(arguments, out_of_memory)
   if last_reply then
     last_number, last_at = Reply.origin(last_reply)
     if last_number == Call.number then
+      -- The first attempt may have used another connection, so the server's WAIT covers it only after a new write.
+      -- The pipeline's INCRBY is not enough, because a full Redis refuses that command.
+      redis.call('SET', Keys.reply, last_reply, 'KEEPTTL')
       return last_reply .. cmsgpack.pack(Call.since(last_at))
     end
   end
@@ -344,5 +347,14 @@ redis.register_function({
   flags = {'allow-oom'},
   callback = function(keys, arguments)
     return handle(keys, arguments, true)
+  end,
+})
+
+-- A health check calls this function on the server's write counter, and then waits until the replicas confirm the write.
+redis.register_function({
+  function_name = LIBRARY .. '_touch',
+  flags = {'allow-oom'},
+  callback = function(keys)
+    return redis.call('INCRBY', keys[1], '0')
   end,
 })

@@ -1,0 +1,102 @@
+package conn
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// replicaGrace is how long calls keep waiting for a replica that has stopped confirming writes. The replica may have
+// been promoted, and the Sentinels need time to say so. The grace is shorter than the default of --hold, so that
+// clients see only a delay when a replica fails.
+const replicaGrace = 3 * time.Second
+
+// errUnconfirmed is an unknown outcome: the master has run the call, but a failover could undo it.
+var errUnconfirmed = errors.New("a replica has not confirmed the call")
+
+// addWait appends a WAIT to a pipeline, unless replicas is 0. The value of the returned command is the number of
+// replicas that have confirmed, or 0 after an error.
+//
+// The pipeline must contain a write. Since Redis 7.2, WAIT covers only what the master had when the connection last wrote.
+func (m *master) addWait(ctx context.Context, pipe redis.Pipeliner, replicas int) *redis.IntCmd {
+	// Half the timeout, so that Redis answers in time and the connection survives.
+	cmd := redis.NewIntCmd(ctx, "wait", replicas, m.client.opts.Timeout.Milliseconds()/2)
+	if replicas > 0 {
+		_ = pipe.Process(ctx, cmd) // only appends
+	}
+	return cmd
+}
+
+// checkReplicas sets m.awaitedReplicas to the number of replicas that confirm a write in time. The number rises at
+// once, and falls after replicaGrace. So a replica that is down or slow delays calls only once, like one that leaves
+// Kafka's in-sync set.
+//
+// following is the number of replicas according to INFO. checkReplicas returns how many count as in sync: the awaited
+// ones, or all of them if the Client does not use WAIT.
+func (m *master) checkReplicas(following int, counter *writeCounter) (inSync int) {
+	c := m.client
+	if c.opts.IgnoreReplicas {
+		return following
+	}
+
+	confirmed, err := m.confirmWrite(following, counter)
+	if confirmed >= m.awaitedReplicas || time.Since(m.confirmedAt) >= replicaGrace {
+		m.awaitedReplicas = confirmed
+		m.confirmedAt = time.Now()
+	}
+
+	if isMisconfiguration(Classify(err)) {
+		c.warnWait.Do(func() {
+			c.opts.Logger.Warn("Redis refuses WAIT, so a failover can lose grants; allow WAIT, or set --redis-ignore-replicas", "error", err)
+		})
+		return following
+	}
+	return m.awaitedReplicas
+}
+
+// confirmWrite makes a write, and returns how many of the master's replicas confirm it in time.
+func (m *master) confirmWrite(replicas int, counter *writeCounter) (confirmed int, err error) {
+	if replicas == 0 {
+		return 0, nil
+	}
+
+	// A master without a counter has no key to write to, and gets no calls. Count its replicas all the same, because
+	// a hash slot can move to that master at any time.
+	pipe := m.rdb.Pipeline()
+	if counter != nil {
+		pipe.FCall(m.ctx, m.client.opts.TouchFunction, []string{counter.key})
+	}
+	wait := m.addWait(m.ctx, pipe, replicas)
+	_, err = pipe.Exec(m.ctx)
+	return min(int(wait.Val()), replicas), err
+}
+
+// AwaitedReplicas returns how many replicas must confirm a call: the lowest number of all masters. The number is 0
+// while the Client is not ready.
+func (c *Client) AwaitedReplicas() int {
+	var counts []int
+	for _, m := range c.listMasters() {
+		counts = append(counts, m.status.Load().awaitedReplicas)
+	}
+	return slices.Min(counts)
+}
+
+// logReplicasLocked logs a change of AwaitedReplicas. A master cannot log its own number instead, because a Cluster's
+// failover replaces the master. The caller holds logMu.
+func (c *Client) logReplicasLocked() {
+	awaited := c.AwaitedReplicas()
+	if awaited == c.loggedReplicas || c.Ready() != nil {
+		return
+	}
+
+	logger := c.opts.Logger.With("from", c.loggedReplicas, "to", awaited)
+	if awaited > c.loggedReplicas {
+		logger.Info("more Redis replicas are in sync; requests wait for them")
+	} else {
+		logger.Warn("fewer Redis replicas are in sync, so a failover can lose grants; if a replica is always slow, set --redis-ignore-replicas")
+	}
+	c.loggedReplicas = awaited
+}
