@@ -19,7 +19,7 @@
 // A signal for semctl stops the job in the way of systemd's KillMode=mixed. The command gets the signal (job.go). When
 // it has exited, all other processes get the stop signal, and SIGKILL after the grace period. Only then are the permits
 // released. A scope (scope.go) finds those processes in /proc, because few users may create a cgroup. If the command exits
-// with 0 and was not asked to stop, the scope shrinks to its process group, so that a job can start a daemon.
+// by itself and was not killed, the scope shrinks to the command's session, so that a job can start a daemon.
 //
 // The supervisor cannot act if semctl is stopped or killed, so a second process backs it up. This watchdog
 // (watchdog.go) kills the job when semctl dies. It also kills a job that is still running halfway through the

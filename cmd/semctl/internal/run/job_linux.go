@@ -64,10 +64,11 @@ func readProcess(pid int) (p process, exists bool) {
 
 	// The fields follow the name, which is in parentheses and can contain any character; see proc_pid_stat(5).
 	const (
-		state  = 0
-		parent = 1
-		group  = 2
-		start  = 19
+		state   = 0
+		parent  = 1
+		group   = 2
+		session = 3
+		start   = 19
 	)
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(fields) <= start {
@@ -77,6 +78,7 @@ func readProcess(pid int) (p process, exists bool) {
 	p = process{pid: pid, zombie: fields[state] == "Z"}
 	p.parent, _ = strconv.Atoi(fields[parent]) // the kernel writes valid numbers
 	p.group, _ = strconv.Atoi(fields[group])
+	p.session, _ = strconv.Atoi(fields[session])
 	p.start, _ = strconv.ParseUint(fields[start], 10, 64)
 	return p, p.group >= 0 // the group is -1 while the process is being reaped
 }

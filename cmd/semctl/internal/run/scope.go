@@ -16,11 +16,12 @@ const maxKillRounds = 10
 
 // process is an entry of the process table.
 type process struct {
-	pid    int
-	start  uint64 // in clock ticks since boot; tells it from a later process with the same PID
-	parent int
-	group  int
-	zombie bool
+	pid     int
+	start   uint64 // in clock ticks since boot; tells it from a later process with the same PID
+	parent  int
+	group   int
+	session int
+	zombie  bool
 }
 
 // scope finds and signals the processes of a job: those in the command's process group, the job's orphans, and all their
@@ -39,6 +40,11 @@ type scope struct {
 	Reaper   int
 	Watchdog int
 
+	// Session is the session of semctl and the command. A process in any other session is a daemon.
+	Session int
+	// SparesDaemons excludes the daemons from the scope.
+	SparesDaemons bool
+
 	// known has the start of each process that the last search found, by PID. These stay the job's if their parent exits.
 	known map[int]uint64
 }
@@ -47,6 +53,9 @@ type scope struct {
 func newScope() scope {
 	// The name is unique, and not the value, so that the job of a nested "semctl run" has both markers.
 	s := scope{Marker: "_SEMCTL_JOB_" + rand.Text() + "=1"}
+
+	self, _ := readProcess(os.Getpid()) // without /proc, no search needs the session
+	s.Session = self.session
 
 	// After "helper & exec semctl run", semctl has a child that is not the job's, and adopts the orphans of that too.
 	_, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
@@ -83,7 +92,7 @@ func (s *scope) empty() bool {
 
 	// The supervisor asks whenever a child exits, so avoid a search while a known process exists.
 	for pid, start := range s.known {
-		if p, exists := readProcess(pid); exists && p.start == start {
+		if p, exists := readProcess(pid); exists && p.start == start && !s.spares(p) {
 			return false
 		}
 		delete(s.known, pid)
@@ -147,7 +156,9 @@ func (s *scope) members(table map[int]process) map[int]uint64 {
 	members := map[int]uint64{}
 	for len(found) > 0 {
 		p := found[0]
-		members[p.pid] = p.start
+		if !s.spares(p) {
+			members[p.pid] = p.start
+		}
 		found = append(found[1:], children[p.pid]...)
 	}
 	return members
@@ -166,6 +177,9 @@ func (s *scope) recognizes(p process) bool {
 	}
 	return hasVariable(p.pid, s.Marker)
 }
+
+// spares reports whether p is a daemon that may stay.
+func (s *scope) spares(p process) bool { return s.SparesDaemons && p.session != s.Session }
 
 func (s *scope) inGroup(p process) bool { return s.Group != 0 && p.group == s.Group }
 
