@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
 )
 
@@ -44,6 +45,10 @@ type scope struct {
 	Session int
 	// SparesDaemons excludes the daemons from the scope.
 	SparesDaemons bool
+
+	// awaitedGroup is the process group in which semctl also waits for the processes that it may not signal, or 0. Unlike
+	// Group, it is never the target of a signal, so it can keep its value.
+	awaitedGroup int
 
 	// known has the start of each process that the last search found, by PID. These stay the job's if their parent exits.
 	known map[int]uint64
@@ -84,7 +89,7 @@ func (s *scope) search() map[int]process {
 	return table
 }
 
-// empty reports whether no process is left. A zombie counts, because it may have forked during the search.
+// empty reports whether no process is left to wait for. A zombie counts, because it may have forked during the search.
 func (s *scope) empty() bool {
 	if s.Group != 0 {
 		return false
@@ -92,25 +97,41 @@ func (s *scope) empty() bool {
 
 	// The supervisor asks whenever a child exits, so avoid a search while a known process exists.
 	for pid, start := range s.known {
-		if p, exists := readProcess(pid); exists && p.start == start && !s.spares(p) {
+		if p, exists := readProcess(pid); exists && p.start == start && s.awaits(p) {
 			return false
 		}
 		delete(s.known, pid)
 	}
 
-	s.search()
-	return len(s.known) == 0
+	return len(s.awaited()) == 0
 }
 
-// hasSurvivor reports whether a search finds a process that is not a zombie.
-func (s *scope) hasSurvivor() bool {
+// awaited searches for the processes that semctl waits for.
+func (s *scope) awaited() []process {
 	table := s.search()
+
+	var awaited []process
 	for pid := range s.known {
-		if !table[pid].zombie {
-			return true
+		if s.awaits(table[pid]) {
+			awaited = append(awaited, table[pid])
 		}
 	}
-	return false
+	return awaited
+}
+
+// survivors is like awaited, but leaves out the zombies.
+func (s *scope) survivors() []process {
+	return slices.DeleteFunc(s.awaited(), func(p process) bool { return p.zombie })
+}
+
+// awaits reports whether semctl waits for p, a process of the job. Another user's process outside the command's group is
+// probably a service, as after "sudo -b", which would keep the permit for ever.
+func (s *scope) awaits(p process) bool {
+	if s.spares(p) {
+		return false
+	}
+	inAwaitedGroup := s.awaitedGroup != 0 && p.group == s.awaitedGroup
+	return inAwaitedGroup || maySignal(p.pid)
 }
 
 // strays searches for strays. It includes zombies, whose groups can have processes that the search has missed.
@@ -246,6 +267,9 @@ func signalStrays(strays []stray, sig syscall.Signal, sent map[int]bool) (lastEr
 	}
 	return lastErr
 }
+
+// maySignal reports whether this process has the permission to signal another.
+func maySignal(pid int) bool { return !errors.Is(syscall.Kill(pid, 0), syscall.EPERM) }
 
 // send is kill(2), except that a target which has exited is not an error.
 func send(target int, sig syscall.Signal) error {
