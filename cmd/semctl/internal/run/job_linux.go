@@ -83,6 +83,12 @@ func readProcess(pid int) (p process, exists bool) {
 	return p, p.group >= 0 // the group is -1 while the process is being reaped
 }
 
+// commandName returns the name of a process's program. It leaves out the arguments, which can contain secrets.
+func commandName(pid int) string {
+	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)) // empty if the process has just exited
+	return strings.TrimSpace(string(name))
+}
+
 // hasVariable reports whether a process was started with pair, a NAME=value, in its environment.
 func hasVariable(pid int, pair string) bool {
 	env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)) // empty for a zombie, and for another user

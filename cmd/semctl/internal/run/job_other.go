@@ -17,4 +17,6 @@ func processTable() map[int]process { return nil }
 
 func readProcess(int) (p process, exists bool) { return process{}, false }
 
+func commandName(int) string { return "" }
+
 func hasVariable(int, string) bool { return false }

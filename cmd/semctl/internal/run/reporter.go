@@ -35,6 +35,7 @@ type event struct {
 	RemainingMS int64            `json:"remaining_ms,omitempty"`
 	LeaseReason string           `json:"lease_reason,omitempty"`
 	PID         int              `json:"pid,omitempty"`
+	Command     termtext.Bytes   `json:"command,omitempty"`
 	Position    int64            `json:"position,omitempty"`
 	Waiters     int64            `json:"waiters,omitempty"`
 	WaitedMS    int64            `json:"waited_ms,omitempty"`
