@@ -124,6 +124,14 @@ func (s *scope) survivors() []process {
 	return slices.DeleteFunc(s.awaited(), func(p process) bool { return p.zombie })
 }
 
+// hasLeftovers reports whether a process that semctl waits for still runs.
+func (s *scope) hasLeftovers() bool {
+	if len(s.survivors()) > 0 {
+		return true
+	}
+	return s.Group != 0 && len(s.known) == 0 // without /proc, the search does not find the group's processes
+}
+
 // awaits reports whether semctl waits for p, a process of the job. Another user's process outside the command's group is
 // probably a service, as after "sudo -b", which would keep the permit for ever.
 func (s *scope) awaits(p process) bool {
