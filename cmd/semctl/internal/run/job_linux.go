@@ -89,6 +89,16 @@ func commandName(pid int) string {
 	return strings.TrimSpace(string(name))
 }
 
+// isSetUID reports whether a process acts as another user than the one who has started it, as sudo does.
+func isSetUID(pid int) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // empty if the process has just exited
+	_, ids, _ := strings.Cut(string(status), "\nUid:")
+
+	var realID, effectiveID uint32
+	_, err := fmt.Sscan(ids, &realID, &effectiveID)
+	return err == nil && realID != effectiveID
+}
+
 // hasVariable reports whether a process was started with pair, a NAME=value, in its environment.
 func hasVariable(pid int, pair string) bool {
 	env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)) // empty for a zombie, and for another user

@@ -19,4 +19,6 @@ func readProcess(int) (p process, exists bool) { return process{}, false }
 
 func commandName(int) string { return "" }
 
+func isSetUID(int) bool { return false }
+
 func hasVariable(int, string) bool { return false }

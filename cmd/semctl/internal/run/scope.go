@@ -138,8 +138,7 @@ func (s *scope) awaits(p process) bool {
 	if s.spares(p) {
 		return false
 	}
-	inAwaitedGroup := s.awaitedGroup != 0 && p.group == s.awaitedGroup
-	return inAwaitedGroup || maySignal(p.pid)
+	return s.inAwaitedGroup(p) || maySignal(p.pid)
 }
 
 // strays searches for strays. It includes zombies, whose groups can have processes that the search has missed.
@@ -208,7 +207,21 @@ func (s *scope) recognizes(p process) bool {
 }
 
 // spares reports whether p is a daemon that may stay.
-func (s *scope) spares(p process) bool { return s.SparesDaemons && p.session != s.Session }
+func (s *scope) spares(p process) bool {
+	if !s.SparesDaemons || s.inGroup(p) || s.inAwaitedGroup(p) {
+		return false
+	}
+	if p.session != s.Session {
+		return true
+	}
+
+	// "sudo -b" gives its service only a process group. sudo itself accepts a signal, and would pass it on to the service.
+	return !maySignal(p.pid) || isSetUID(p.pid)
+}
+
+func (s *scope) inAwaitedGroup(p process) bool {
+	return s.awaitedGroup != 0 && p.group == s.awaitedGroup
+}
 
 func (s *scope) inGroup(p process) bool { return s.Group != 0 && p.group == s.Group }
 
