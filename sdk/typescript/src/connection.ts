@@ -199,7 +199,8 @@ function createSocket(address: Address, endpoint: Endpoint): net.Socket {
   if (!address.tls) return net.connect(endpoint);
 
   // The certificate must match the configured name, not the IP address that it resolved to.
-  const servername = address.tls.servername ?? hostName(address.endpoint);
+  const name = address.tls.servername ?? hostName(address.endpoint);
+  const servername = name?.replace(/\.$/, ""); // TLS does not allow the final dot of an absolute DNS name
   return tls.connect({ ...address.tls, ...endpoint, servername });
 }
 

@@ -118,6 +118,18 @@ func TestTLSServerName(t *testing.T) {
 	})
 }
 
+// A final dot makes the resolver skip its search list. A server rejects a TLS server name that has one.
+func TestTLSNameWithFinalDot(t *testing.T) {
+	files := testutil.NewAuthority(t).Issue(t, "sem.test")
+	hosts := writeFile(t, "127.0.0.1 localhost sem.test.\n")
+	runAlone(t, setup{modes: "one"}.withTLS(files), func(f *fixture) {
+		relay := f.serve(f.listen("tcp", "127.0.0.1:0"), f.addrs[0])
+		d := f.startProcess(withHosts(hosts, f.driver.command...))
+		c := d.newClient(f.T, "addrs=rediss://sem.test.:"+port(relay.Addr), "ca="+files.Authority, "retry=60000")
+		c.hold("s", "capacity=1").finish()
+	})
+}
+
 func TestCAFileIsReadForEachConnection(t *testing.T) {
 	run(t, setup{modes: "one"}, func(f *fixture) {
 		serveTLS := func(files testutil.CertFiles) string {

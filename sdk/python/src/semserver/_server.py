@@ -139,10 +139,11 @@ class Server:
         return connection
 
     async def _open_transport(self, connection: Connection, endpoint: Endpoint, tls: ssl.SSLContext | None) -> None:
+        name = self._address.host.removesuffix(".")  # TLS does not allow the final dot of an absolute DNS name
         sock = await _open_socket(endpoint)
         try:
             await asyncio.get_running_loop().create_connection(
-                lambda: connection, sock=sock, ssl=tls, server_hostname=self._address.host if tls else None
+                lambda: connection, sock=sock, ssl=tls, server_hostname=name if tls else None
             )
         except Exception:
             sock.close()  # asyncio leaves it open if the TLS context raises before there is a transport
