@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 
-from semserver import Client, NoPermitError, SemserverError, ServerError, UnavailableError
+from semserver import Client, NoPermitError, PermitLostError, SemserverError, ServerError, UnavailableError
 from semserver._address import Address
 from semserver._errors import may_fail_open
 from semserver._resp import ErrorReply, IncompleteReplyError, parse
@@ -224,3 +224,28 @@ async def test_running_out_of_file_descriptors_is_no_outage(host):
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)
     assert not may_fail_open(exhausted.value)
+
+
+def crash(*_):
+    raise RuntimeError("injected")
+
+
+# nest_asyncio breaks asyncio.timeout in this way on Python 3.14.
+@pytest.mark.parametrize(
+    "target", ["asyncio.timeout", "semserver._failover.Failover._check_health", "semserver._address.Login.reload"]
+)
+async def test_crash_in_the_background_ends_waiting_and_later_calls(port, sem, monkeypatch, target):
+    sem.send("SEM.ACQUIRE")
+    async with asyncio.timeout(30), Client(f"127.0.0.1:{port}", password="any") as client:
+        monkeypatch.setattr(target, crash)
+        for _ in range(2):
+            with pytest.raises(SemserverError, match="injected") as caught:
+                await client.aacquire(sem.name, fail_open=True)
+            assert not may_fail_open(caught.value)
+
+
+async def test_crash_in_a_renewal_loses_the_permit(client, sem, monkeypatch):
+    monkeypatch.setattr("semserver._holder.Holder._renew", crash)
+    with pytest.raises(PermitLostError, match="injected"):
+        async with client.permit(sem.name, lease=6, fail_open=True):
+            await asyncio.sleep(30)

@@ -61,8 +61,9 @@ class Failover:
             return
         if self._task is None and not self._closed:
             self._task = background.get().spawn(self._run())
+            self._task.add_done_callback(self._close_if_crashed)
 
-        if self.outage is not None:  # a server may be back already
+        if self.outage is not None and not self._closed:  # a server may be back already
             self._skip_backoff.set()
             await self._wait_for_connection(OUTAGE_WAIT)
 
@@ -103,11 +104,20 @@ class Failover:
 
     def close(self) -> None:
         """Disconnect for good, and fail all that waits for a server."""
+        self._close(SemserverError("the client is closed"))
+
+    def _close_if_crashed(self, task: asyncio.Task[None]) -> None:
+        """Without the task, no connection would ever come. The error is no outage, so it never fails open."""
+        if self._closed:
+            return
+        cause = asyncio.CancelledError() if task.cancelled() else task.exception()
+        self._close(SemserverError(f"the client has stopped after an unexpected error: {cause!r}"))
+
+    def _close(self, error: SemserverError) -> None:
         self._closed = True
         if self._task is not None:
             self._task.cancel()
 
-        error = SemserverError("the client is closed")
         if self.connection is not None:
             self.connection.close(error)
         self._publish(failure=error, outage=error)

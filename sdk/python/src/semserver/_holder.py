@@ -278,7 +278,10 @@ class Holder:
             if now() < lease.renew_at:
                 self._engine.alarms.set(self._wake, min(lease.renew_at, lease.expires_at))
                 return
-            await self._renew(lease)
+            try:
+                await self._renew(lease)
+            except Exception as error:  # no alarm is set, so nothing else would tell the work to stop
+                self._lose(f"unexpected error in a renewal: {error!r}")
 
         if self.loss.done and self.loss.result().failed_open:
             self._engine.fail_open.add(self.name, self.id)

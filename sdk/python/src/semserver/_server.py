@@ -84,10 +84,14 @@ class Server:
 
     def _run_lookup(self, promise: Promise[Lookup]) -> None:
         """Resolve the name, and read the password and the certificates again. It blocks."""
-        if self._login is not None:
-            with suppress(OSError):  # keep the old password, because a bad file must not look like an outage
-                self._login.reload()
-        tls = self._get_tls() if self._get_tls else None
+        try:
+            if self._login is not None:
+                with suppress(OSError):  # keep the old password, because a bad file must not look like an outage
+                    self._login.reload()
+            tls = self._get_tls() if self._get_tls else None
+        except Exception as error:  # without a result, the lookup would time out, which looks like an outage
+            promise.set(SemserverError(f"{self._address}: unexpected error: {error!r}"))
+            return
 
         if self._address.path:
             promise.set(Lookup([Endpoint(socket.AF_UNIX, self._address.path)], tls))
