@@ -38,6 +38,8 @@ func causeEvents(t *testing.T, n *testserver.Node, key string) (want []string) {
 	succeed(admin, "SEM.RELEASE", key, "listed", "FORCE", "TOKEN", token)
 	expect("INFO", "resized", `"capacity":5,"in_use":0`, byAdmin)
 	succeed(admin, "SEM.RESIZE", key, 5)
+	expect("INFO", "resized", `"capacity":5,"in_use":0,"max_hold_ms":0,"budget":900,"budget_period_ms":60000`, byAdmin)
+	succeed(admin, "SEM.RESIZE", key, 5, "MAXHOLD", 0, "BUDGET", 900, 60000)
 	expect("INFO", "lease deleted", acquire("last", 60000), label)
 	expect("INFO", "deleted", `"force":true`, byAdmin)
 	succeed(admin, "SEM.DELETE", key, "FORCE")
@@ -64,6 +66,23 @@ func TestMonitoringEachEventIsLoggedOnce(t *testing.T) {
 				t.Fatalf("%s: logged %d times: %s\n%s", mode, got, line, &logs)
 			}
 		}
+	}
+}
+
+func TestMonitoringLogsTheChangeOfAGroup(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t)
+	semctlOutput(t, n.Addr, "create llm 5")
+
+	n.Dial().Do("SEM.GROUP", "missing", "acme", "LIMIT", 0)
+	semctlOutput(t, n.Addr, "group llm acme --limit 0")
+	semctlOutput(t, n.Addr, "group llm acme --reset --weight 2 --budget 900/1m")
+
+	const subject = `"msg":"group changed","semaphore":"llm","group":"acme",`
+	n.AwaitLog(subject + `"limit":0,"user":"default"`)
+	n.AwaitLog(subject + `"reset":true,"weight":2,"budget":900,"budget_period_ms":60000,`)
+	if strings.Contains(n.Log(), `"semaphore":"missing"`) {
+		t.Errorf("a request that has failed is logged:\n%s", n.Log())
 	}
 }
 

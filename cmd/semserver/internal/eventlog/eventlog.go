@@ -54,7 +54,12 @@ func (l *Log) Replied(client semaphore.Client, request semaphore.Request, reply 
 
 	case semaphore.Resize:
 		if usage, ok := reply.Value.(semaphore.Usage); ok {
-			l.emitFor(client, slog.LevelInfo, "resized", "semaphore", r.Key, "capacity", usage.Capacity, "in_use", usage.InUse)
+			l.logResize(client, r, usage)
+		}
+
+	case semaphore.SetGroup:
+		if reply.Err == nil {
+			l.logSetGroup(client, r)
 		}
 
 	case semaphore.Pause:
@@ -102,10 +107,58 @@ func (l *Log) logRelease(client semaphore.Client, r semaphore.Release, grant *se
 
 // appendCost adds the real cost to the fields of an event, if the release states it.
 func appendCost(args []any, r semaphore.Release) []any {
-	if !r.Cost.Set {
+	return appendInt(args, "cost", r.Cost)
+}
+
+// logResize logs the settings that the request states, with the names that they have in SEM.INFO.
+func (l *Log) logResize(client semaphore.Client, r semaphore.Resize, usage semaphore.Usage) {
+	args := []any{"semaphore", r.Key, "capacity", usage.Capacity, "in_use", usage.InUse}
+	args = appendDuration(args, "lease_ms", r.Settings.Lease)
+	args = appendDuration(args, "max_lease_ms", r.Settings.MaxLease)
+	args = appendDuration(args, "max_hold_ms", r.Settings.MaxHold)
+	args = appendDuration(args, "quarantine_ms", r.Settings.Quarantine)
+	args = appendDuration(args, "idle_ms", r.Settings.Idle)
+	args = appendInt(args, "group_limit", r.Settings.GroupLimit)
+	args = appendInt(args, "max_waiters", r.Settings.MaxWaiters)
+	args = appendBucket(args, "rate", r.Settings.Rate)
+	args = appendBucket(args, "budget", r.Settings.Budget)
+	args = appendBucket(args, "group_rate", r.Settings.GroupRate)
+	args = appendBucket(args, "group_budget", r.Settings.GroupBudget)
+	l.emitFor(client, slog.LevelInfo, "resized", args...)
+}
+
+func (l *Log) logSetGroup(client semaphore.Client, r semaphore.SetGroup) {
+	args := []any{"semaphore", r.Key, "group", r.Group}
+	if r.Reset {
+		args = append(args, "reset", true)
+	}
+	args = appendInt(args, "limit", r.Limit)
+	args = appendInt(args, "weight", r.Weight)
+	args = appendBucket(args, "rate", r.Rate)
+	args = appendBucket(args, "budget", r.Budget)
+	l.emitFor(client, slog.LevelInfo, "group changed", args...)
+}
+
+func appendInt(args []any, name string, n semaphore.OptionalInt) []any {
+	if !n.Set {
 		return args
 	}
-	return append(args, "cost", r.Cost.Value)
+	return append(args, name, n.Value)
+}
+
+func appendDuration(args []any, name string, d semaphore.OptionalDuration) []any {
+	return appendInt(args, name, semaphore.OptionalInt{Set: d.Set, Value: d.Value.Milliseconds()})
+}
+
+func appendBucket(args []any, name string, bucket semaphore.OptionalRate) []any {
+	if !bucket.Set {
+		return args
+	}
+	args = append(args, name, bucket.Amount, name+"_period_ms", bucket.Period.Milliseconds())
+	if bucket.Burst > 0 {
+		args = append(args, name+"_burst", bucket.Burst)
+	}
+	return args
 }
 
 func (l *Log) logPause(client semaphore.Client, r semaphore.Pause, remainingMS semaphore.Number) {

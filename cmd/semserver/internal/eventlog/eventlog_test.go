@@ -3,6 +3,7 @@ package eventlog
 import (
 	"io"
 	"log/slog"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/semserver/semserver/cmd/internal/logqueue"
 	"github.com/semserver/semserver/internal/testing/testutil"
+	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -57,6 +59,25 @@ func TestEventsHaveTheRealCostAndThePausedGroup(t *testing.T) {
 	for _, want := range []string{`label="" cost=0 user`, "paused_ms=1 group=acme user", "paused_ms=1 user"} {
 		if got := output.Count(want); got != 1 {
 			t.Errorf("got %d lines with %q, want 1", got, want)
+		}
+	}
+}
+
+func TestResizeLogsEverySettingUnderItsUsualName(t *testing.T) {
+	var request semaphore.Resize
+	for _, setting := range reflect.ValueOf(&request.Settings).Elem().Fields() {
+		setting.FieldByName("Set").SetBool(true)
+		if burst := setting.FieldByName("Burst"); burst.IsValid() {
+			burst.SetInt(1)
+		}
+	}
+
+	var output testutil.LogBuffer
+	newLog(&output).Replied(semaphore.Client{}, request, semaphore.Reply{Value: semaphore.Usage{}}, 0)
+
+	for _, field := range wire.Fields(wire.Settings{}) {
+		if output.Count(" "+field.Name+"=") != 1 {
+			t.Errorf("got %q, want the field %s", &output, field.Name)
 		}
 	}
 }
