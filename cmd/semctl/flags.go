@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/internal/startup"
 )
 
@@ -60,7 +60,7 @@ func durationAtLeast(minimum time.Duration) parser[time.Duration] {
 		d, err := time.ParseDuration(s)
 		switch {
 		case err != nil:
-			return 0, errors.New("must be a duration such as 300ms, 5s or 1h30m")
+			return 0, semfile.InvalidDuration(s)
 		case d < minimum:
 			return 0, fmt.Errorf("must be at least %v", minimum)
 		}

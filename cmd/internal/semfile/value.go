@@ -3,6 +3,7 @@ package semfile
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -41,13 +42,21 @@ func parseDuration(text string, low, high time.Duration) (time.Duration, error) 
 	d, err := time.ParseDuration(text)
 	switch {
 	case err != nil:
-		return 0, errors.New("must be a duration such as 300ms, 5s or 1h30m")
+		return 0, InvalidDuration(text)
 	case d < low:
 		return 0, fmt.Errorf("must be at least %s", formatDuration(low))
 	case d > high:
 		return 0, fmt.Errorf("must be at most %s", formatDuration(high))
 	}
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond), nil
+}
+
+// InvalidDuration returns the error for a text that [time.ParseDuration] rejects.
+func InvalidDuration(text string) error {
+	if regexp.MustCompile(`^[\d.]* ?d(ays?)?(\d|\b)`).MatchString(text) {
+		return errors.New("must not be in days; write 24h for a day")
+	}
+	return errors.New("must be a duration such as 300ms, 5s or 1h30m")
 }
 
 // formatDuration is like Duration.String, but writes "1h" instead of "1h0m0s".
