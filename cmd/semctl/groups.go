@@ -49,7 +49,7 @@ func (opts *groupsOptions) run(ctx context.Context, c *client.Client, out *print
 	if err != nil {
 		return err
 	}
-	list.empty = "no group of this name is in use or has settings of its own"
+	list.empty = "no group of this name is in use or has settings of its own, so the defaults apply"
 	return list.print(out, func(yield func(client.GroupInfo, error) bool) {
 		if found {
 			yield(g, nil)
