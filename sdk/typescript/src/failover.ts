@@ -5,7 +5,7 @@ import { clearInterval, clearTimeout, performance, setImmediate, setInterval } f
 import { Commands, type Result, type SendOptions } from "./commands.js";
 import type { Connection } from "./connection.js";
 import { Dialer, MIN_PAUSE_MS, summarize } from "./dialer.js";
-import { isUnreachable, type SemserverError, UnavailableError } from "./errors.js";
+import { isUnreachable, SemserverError, UnavailableError } from "./errors.js";
 import { closedError } from "./lifetime.js";
 import { type Command, ErrorReply, type Reply } from "./resp.js";
 
@@ -91,7 +91,7 @@ export class Failover extends EventEmitter<Events> {
 
   /** Sends an idempotent command until a server answers it. `T` is the reply that the protocol specifies. */
   send<T extends Reply>(command: Command, options: SendOptions): Promise<Result<T>> {
-    if (this.#closing.signal.aborted) return Promise.reject(closedError());
+    if (this.#closing.signal.aborted) return Promise.reject(this.#closing.signal.reason);
     return this.#commands.send(command, options) as Promise<Result<T>>;
   }
 
@@ -99,7 +99,7 @@ export class Failover extends EventEmitter<Events> {
   requestWrite(): void {
     if (!this.#started) {
       this.#started = true;
-      void this.#run();
+      this.#run().catch((cause) => this.#closeAfterCrash(cause));
     }
     if (this.#writeScheduled || !this.#connection) return;
 
@@ -108,10 +108,21 @@ export class Failover extends EventEmitter<Events> {
   }
 
   /** Disconnects for good, and fails the unanswered commands. */
-  close(): void {
-    this.#closing.abort();
-    this.#commands.failAll(closedError());
+  close(error = closedError()): void {
+    this.#closing.abort(error);
+    this.#commands.failAll(error);
     this.#connection?.fail("the client is closed");
+  }
+
+  /** Without `#run`, no connection would ever come. Ends all requests with an error that never fails open. */
+  #closeAfterCrash(cause: unknown): void {
+    const error = new SemserverError(`the client has stopped after an unexpected error: ${cause}`, { cause });
+    this.close(error);
+
+    this.#connection = undefined;
+    this.#failures.clear(); // the earlier failures could still let a request fail open
+    this.#outage = error;
+    this.emit("outage", error);
   }
 
   #write(): void {

@@ -383,3 +383,15 @@ test("an unknown kind of TLS error does not fail open", async (t) => {
   const request = client.acquire(t.name, { capacity: 1, failOpen: true });
   await assert.rejects(request, { name: "SemserverError", message: /not pinned/ });
 });
+
+test("a crash in the background ends waiting and later calls", async () => {
+  const output = await runScript(`
+    process.on("unhandledRejection", () => {}); // as in many web frameworks
+    Math.random = () => { throw new Error("injected"); };
+    const show = (call) => call.catch((error) => console.log(String(error)));
+    const calls = () => Promise.all([sem.acquire("crash", { failOpen: true }), sem.info("crash")].map(show));
+    calls().then(calls);`);
+
+  const line = "SemserverError: the client has stopped after an unexpected error: Error: injected";
+  assert.deepEqual(output.split("\n"), Array(4).fill(line));
+});
