@@ -16,7 +16,7 @@ from semserver.testing import TestServer
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory):
     guide = (ROOT / "docs" / "operation" / "security.md").read_text()
-    [commands] = [block for block in re.findall(r"```sh\n(.*?)```", guide, re.DOTALL) if "openssl req" in block]
+    commands = "".join(block for block in re.findall(r"```sh\n(.*?)```", guide, re.DOTALL) if "openssl req" in block)
     directory = tmp_path_factory.mktemp("tls")
     subprocess.run(["sh", "-e", "-c", commands], cwd=directory, check=True)
     return directory
@@ -56,7 +56,7 @@ def test_certificates_of_the_guide_are_accepted(tls_port, files, host):
 
 def test_replaced_files_are_used_at_once(tls_port, directory, files, tmp_path):
     paths = {option: tmp_path / option for option in files}
-    for path, wrong in zip(paths.values(), ["client.pem", "ca.pem", "ca.key"], strict=True):
+    for path, wrong in zip(paths.values(), ["client.pem", "ca.pem", "ca/key.pem"], strict=True):
         shutil.copy(directory / wrong, path)
     client = Client(f"rediss://localhost:{tls_port}", **paths)
 
