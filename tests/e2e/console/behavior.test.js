@@ -367,7 +367,13 @@ browserTest("a group is added, paused, and loses its limit but not its other set
   await field(page, "Group").fill("acme");
   await field(page, "Limit").fill("0");
   await field(page, "Weight").fill("3");
-  await field(page, "Budget").fill("5000/h");
+  await field(page, "Budget").fill("5000/1d");
+  await confirm(page, "Save");
+  await page.getByText("write 24h").waitFor();
+  await field(page, "Budget").fill("5,00/h");
+  await confirm(page, "Save");
+  await page.getByText("Enter a whole number").waitFor();
+  await field(page, "Budget").fill("5,000/h");
   await submit(page, "Save");
   assert.deepEqual(await acme(), { limit: 0, weight: 3, budget: 5000 });
 

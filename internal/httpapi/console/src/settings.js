@@ -32,6 +32,7 @@ export const bucketWithBurst = (owner, name) => t.withBurst(bucketText(owner, na
 /** Returns the milliseconds of a text such as "1m30s". */
 export function parseDuration(text, field) {
   if (text === "0") return 0;
+  if (/^[\d.]* ?d(ays?)?(\d|\b)/.test(text)) throw new InputError(t.noDays, field);
   let ms = 0;
   for (const [, amount, unit] of text.matchAll(DURATION_PART)) ms += amount * UNITS[unit];
 
@@ -42,6 +43,8 @@ export function parseDuration(text, field) {
 }
 
 function parseCount(text, field) {
+  // Commas may only separate thousands, as the console prints them. "1,5" could mean one and a half.
+  if (/^[1-9]\d{0,2}(,\d{3})+$/.test(text)) text = text.replaceAll(",", "");
   if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text))) throw new InputError(t.invalidCount, field);
   return Number(text);
 }
@@ -81,13 +84,13 @@ function bucket(name, defaultBurst, read = (owner) => owner[name]) {
         if (form[burst]) throw new InputError(t.burstAlone, burst);
         return { [name]: 0, [period]: 0 };
       }
-      const [, amount, time] = form[name].match(/^(\d+)\s*\/\s*(.+)$/) ?? [];
+      const [, amount, time] = form[name].match(/^([\d,]+)\s*\/\s*(.+)$/) ?? [];
       if (!amount) throw new InputError(t.invalidRate, name);
       return {
         [name]: parseCount(amount, name),
         [period]: parseDuration(time in UNITS ? `1${time}` : time, name),
         // Without a burst, the server would keep the one that the user has just cleared.
-        [burst]: form[burst] ? parseCount(form[burst], burst) : defaultBurst(Number(amount)),
+        [burst]: form[burst] ? parseCount(form[burst], burst) : defaultBurst(parseCount(amount, name)),
       };
     },
   };

@@ -305,6 +305,7 @@ export default {
   invalidName: "A browser cannot use this name. Use semctl.",
   invalidCount: "Enter a whole number, such as 20.",
   invalidDuration: "Enter a time with a unit, such as 500ms, 30s or 1h30m.",
+  noDays: "There is no unit for days, so write 24h for a day.",
   invalidRate: "Enter an amount and a time, such as 950/1m.",
   leaseTooLong: "This exceeds the maximum lease.",
   burstAlone: "A burst needs its rate limit or budget. Set that, or clear this.",

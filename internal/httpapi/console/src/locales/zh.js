@@ -299,6 +299,7 @@ export default {
   invalidName: "浏览器无法使用该名称，请使用 semctl。",
   invalidCount: "请输入整数，例如 20。",
   invalidDuration: "请输入带单位的时间，例如 500ms、30s 或 1h30m。",
+  noDays: "不支持以天为单位，一天请写作 24h。",
   invalidRate: "请输入数量和时间，例如 950/1m。",
   leaseTooLong: "不能超过最长租期。",
   burstAlone: "突发上限需要对应的速率限制或预算，请填写后者或清空此项。",
