@@ -75,8 +75,8 @@ browserTest("a question about one customer of many", async (t, open) => {
   const page = await open(server, "/semaphores/llm");
 
   await page.getByRole("searchbox").fill("cust-377");
-  await shows(column(section(page, "Group"), "Group"), ["cust-377"]);
-  await says(section(page, "Group"), /Budget available 20,\d{3}/);
+  await shows(column(section(page, "Groups"), "Group"), ["cust-377"]);
+  await says(section(page, "Groups"), /Budget available 20,\d{3}/);
 
   // A holder without a label has its ID as its name.
   await server.acquire("llm", "call-1", { group: "cust-377", label: null });
@@ -84,7 +84,21 @@ browserTest("a question about one customer of many", async (t, open) => {
   await says(section(page, "Holders"), /127\.[\d.]+:\d+/);
 
   await page.getByRole("searchbox").fill("cust-999");
-  await says(section(page, "Group"), /No group with exactly this name/);
+  await says(section(page, "Groups"), /No group with exactly this name.*so the defaults apply/);
+});
+
+browserTest("a customer of whose name only a part is known", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("llm", 10);
+  for (const group of ["acme-EU", "eu", "globex"]) await server.post("llm", "groups", { group, limit: 2 });
+  const page = await open(server, "/semaphores/llm");
+  const search = page.getByRole("searchbox");
+  const groups = section(page, "Groups");
+  await shows(column(groups, "Group"), ["acme-EU", "eu", "globex"]);
+  assert.ok((await search.boundingBox()).y < (await groups.boundingBox()).y, "the search is below the groups");
+
+  await search.fill("eu");
+  await shows(column(groups, "Group"), ["eu", "acme-EU"]);
 });
 
 browserTest("two customers in debt, while nobody waits", async (t, open) => {

@@ -9,7 +9,7 @@ import { bucketText, semaphoreSettings, toForm } from "../settings.js";
 import * as actions from "./actions.jsx";
 import { Causes } from "./Causes.jsx";
 import { Charts, Events, useHistory } from "./history.jsx";
-import { Clients, Groups } from "./listings.jsx";
+import { Clients } from "./listings.jsx";
 
 export function Semaphore({ path, session }) {
   const poll = usePoll(() => api.overview(path));
@@ -87,8 +87,7 @@ function Overview({ overview, history, session, open }) {
       </Heading>
       <Causes overview={overview} history={history.data} mode={mode} button={button} />
       <Stats {...semaphore} time={time} />
-      {grouped && <Groups {...overview} may={may} button={button} />}
-      <Clients {...overview} may={may} button={button} />
+      <Clients {...overview} listGroups={grouped} may={may} button={button} />
       <Charts history={history} name={semaphore.name} session={session} />
       <div class="split">
         <Events history={history} />

@@ -30,12 +30,12 @@ const GROUP = { label: t.group, kind: "word", cell: (row) => <Name text={groupNa
 const PERMITS = { label: t.permits, kind: "number short", cell: (row) => formatNumber(row.permits) };
 const COST = { label: t.cost, kind: "number short", cell: (row) => formatNumber(row.cost) };
 
-/** Shows the holders and the queue, or those rows of them that match a search. */
+/** Shows the groups if listGroups is set, the holders and the queue, or those rows of them that match a search. */
 export function Clients(props) {
-  const { holders, waiters, groups = [], semaphore } = props;
+  const { holders, waiters, groups = [], semaphore, listGroups } = props;
   const [typed, setTyped] = useState("");
   const text = useSettled(typed.trim());
-  if (!holders && !waiters) return null;
+  if (!holders && !waiters && !listGroups) return null;
 
   const rows = [...(holders ?? []), ...(waiters ?? [])];
   const shared = {
@@ -47,11 +47,12 @@ export function Clients(props) {
   return (
     <>
       <div class="toolbar row">
-        <h2>{t.whoHasIt}</h2>
+        <h2>{listGroups ? t.groupsAndClients : t.whoHasIt}</h2>
         <Search label={t.search} onSearch={setTyped} />
       </div>
       <div class="stack">
-        {text && shared.grouped && props.groups && <MatchingGroup key={`group ${text}`} text={text} {...props} />}
+        {!text && listGroups && <Groups {...props} />}
+        {text && shared.grouped && props.groups && <MatchingGroups key={`group ${text}`} text={text} {...props} />}
         {text ? <Matches key={text} text={text} {...shared} /> : <Both {...shared} />}
       </div>
     </>
@@ -65,10 +66,16 @@ function Matches({ text, ...props }) {
   return <Polled poll={poll}>{(found) => <Both {...props} {...found} />}</Polled>;
 }
 
-/** Shows the group whose whole name is text. It need not have a holder or a waiter. */
-function MatchingGroup({ text, ...props }) {
+/** Shows the group whose whole name is text, even if the page does not list it, and the listed ones that contain text. */
+function MatchingGroups({ text, groups, ...props }) {
   const poll = usePoll(() => api.searchGroup(props.semaphore.path, text));
-  return <Polled poll={poll}>{({ groups }) => <Groups {...props} groups={groups} searched />}</Polled>;
+  const similar = groups.filter(({ group }) => group !== text && group.toLowerCase().includes(text.toLowerCase()));
+  const search = { text, incomplete: props.semaphore.groups > groups.length };
+  return (
+    <Polled poll={poll}>
+      {(exact) => <Groups {...props} groups={[...exact.groups, ...similar]} search={search} />}
+    </Polled>
+  );
 }
 
 function Both(props) {
@@ -174,8 +181,8 @@ function blockedBy(group) {
   return lockout(group) ?? (group.limit === 0 ? "group_limit" : undefined);
 }
 
-/** Lists groups. searched means that they are the result of a search. */
-export function Groups({ semaphore, groups, searched, may, button }) {
+/** Lists groups. search is given if they are the result of one. */
+function Groups({ semaphore, groups, search, may, button }) {
   function reason(row) {
     const wait_reason = blockedBy(row);
     if (!wait_reason) return NONE;
@@ -223,14 +230,27 @@ export function Groups({ semaphore, groups, searched, may, button }) {
     (may("sem.group") || may("sem.pause")) && { label: t.actions, kind: "action medium", cell: buttons },
   ];
 
-  if (searched) return <Listing title={t.group} empty={t.noSuchGroup} columns={columns} rows={groups} rowKey="group" />;
+  const add = button(actions.addGroup(semaphore), t.addGroup);
+  if (groups.length === 0) return <Listing title={t.groups} aside={add} empty={t.noSuchGroup} rows={groups} />;
 
   // The groups that wait come first, and then those that are locked out. The rest of the order is by name, so that rows
-  // stay where they are.
+  // stay where they are. The exact match of a search precedes all others.
   const urgency = (group) => (group.waiters > 0 ? 2 : lockout(group) ? 1 : 0);
-  const rows = groups.toSorted((a, b) => urgency(b) - urgency(a) || a.group.localeCompare(b.group));
-  const add = button(actions.addGroup(semaphore), t.addGroup);
-  return <Listing title={t.groups} aside={add} columns={columns} rows={rows} rowKey="group" total={semaphore.groups} />;
+  const isExact = (group) => group.group === search?.text;
+  const rows = groups.toSorted(
+    (a, b) => isExact(b) - isExact(a) || urgency(b) - urgency(a) || a.group.localeCompare(b.group),
+  );
+  return (
+    <Listing
+      title={t.groups}
+      aside={add}
+      columns={columns}
+      rows={rows}
+      rowKey="group"
+      total={semaphore.groups}
+      search={search}
+    />
+  );
 }
 
 /** search is given if rows are the result of one. It is incomplete if the server has more rows to look at. */
