@@ -26,7 +26,8 @@ const (
 	standaloneElectionTimeout = 50 * time.Millisecond
 	// commitTimeout is how soon an idle leader sends its commit index to the followers.
 	commitTimeout = 25 * time.Millisecond
-	// maxAppendEntries limits the entries in one RPC.
+	// maxAppendEntries limits the entries that Raft puts into one RPC. With many more, a request of large entries would
+	// time out on a slow link. transport.AddCommitted adds further entries if they are small.
 	maxAppendEntries = 32
 	// minTrailingLogs is the minimum number of entries that a snapshot leaves in the log. It exceeds what a leader can
 	// have in flight, so the log keeps the last entry on which two nodes agree.

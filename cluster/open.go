@@ -140,6 +140,7 @@ func (n *Node) servePeers() closableTransport {
 		Dial:           n.membership.DialRaft,
 		Observe:        n.membership.Observe,
 		LimitCommit:    n.store.LimitCommit,
+		Log:            n.store.Log,
 		MayAwaitReturn: n.membership.MayAwaitReturn,
 		Logger:         raftLogger(n.cfg.Logger),
 	})

@@ -94,7 +94,7 @@ func (b *simCluster) start(bn *simNode) {
 	n.buildRequestPath(fakePeers{node: n, dial: b.dial})
 	var err error
 	n.raft, err = raft.NewRaft(cfg.raftConfig(n.id), n.stateMachine, store.Log, store.Stable, store.Snapshots,
-		newPoweredTransport(trans, power, store.LimitCommit))
+		newPoweredTransport(trans, power, store.LimitCommit, store.Log))
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -284,11 +284,12 @@ type poweredTransport struct {
 	*raft.InmemTransport
 	power       power
 	limitCommit func(committed uint64) uint64
+	log         raft.LogStore
 	calls       chan raft.RPC
 }
 
-func newPoweredTransport(inner *raft.InmemTransport, p power, limitCommit func(uint64) uint64) *poweredTransport {
-	t := &poweredTransport{inner, p, limitCommit, make(chan raft.RPC)}
+func newPoweredTransport(inner *raft.InmemTransport, p power, limitCommit func(uint64) uint64, log raft.LogStore) *poweredTransport {
+	t := &poweredTransport{inner, p, limitCommit, log, make(chan raft.RPC)}
 	go t.run()
 	return t
 }
@@ -324,6 +325,7 @@ func (t *poweredTransport) Consumer() <-chan raft.RPC { return t.calls }
 
 // AppendEntries implements raft.Transport.
 func (t *poweredTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	transport.AddCommitted(args, resp, t.limitCommit, t.log)
 	return t.InmemTransport.AppendEntries(id, at, transport.WithSafeCommit(args, t.limitCommit), resp)
 }
 

@@ -101,7 +101,7 @@ func TestRollingRestart(t *testing.T) {
 }
 
 // An operator stops the next node as soon as /readyz passes. Nothing commits then until the returning node has the whole
-// log, which takes a round trip for every 32 entries.
+// log, which takes several seconds over this slow link.
 func TestReturningNodeIsNotReadyUntilItHasCaughtUp(t *testing.T) {
 	t.Parallel()
 	cluster := startCluster(t, 3, "--election-timeout", "2s")
@@ -116,7 +116,7 @@ func TestReturningNodeIsNotReadyUntilItHasCaughtUp(t *testing.T) {
 		c.Want(1, "SEM.CHECK", "pool", "a", held.Token) // one entry each
 	}
 	missed := leader.MustRaft().Applied
-	cluster.Network.Set(netfault.Rule{Delay: 30 * time.Millisecond}, netfault.All(3)...)
+	cluster.Network.Set(netfault.Rule{Delay: 30 * time.Millisecond, Rate: 150_000}, netfault.All(3)...)
 	returning.Launch()
 
 	// While it is behind, the node says so, and still serves its clients.

@@ -1,8 +1,12 @@
 package membership
 
 import (
+	"bytes"
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/semserver/semserver/cluster/internal/transport"
 )
@@ -75,4 +79,67 @@ func TestReturningNodeReceivesEntriesAtOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+// returnBehind returns a cluster with round trips of 60 ms, whose last node has just started and lacks that many entries.
+func (s *sim) returnBehind(entries int, byteDelay time.Duration) []*node {
+	n := s.newCluster(3)
+	s.stop(n[2])
+	var last raft.Future
+	for i := range entries {
+		last = n[0].raft.Apply(fmt.Appendf(nil, "%100d", i), 0)
+	}
+	s.must(last.Error())
+	settle() // after an outage of no length, Raft can send the entries through its pipeline, whose requests are not filled
+
+	s.net.raftDelay.Store(int64(60 * time.Millisecond))
+	s.net.byteDelay.Store(int64(byteDelay))
+	s.start(n[2])
+	return n
+}
+
+// wantCatchUp checks that the follower gets the leader's log within the limit.
+func (s *sim) wantCatchUp(leader, follower *node, limit time.Duration) {
+	s.Helper()
+	start := time.Now()
+	last := leader.raft.LastIndex()
+	s.waitFor("the follower to catch up", func() bool { return follower.raft.AppliedIndex() >= last })
+	if took := time.Since(start); took > limit {
+		s.Errorf("catching up took %v, want at most %v", took, limit)
+	}
+
+	for index := uint64(1); index <= last; index++ {
+		var got, want raft.Log
+		s.must(follower.store.GetLog(index, &got))
+		s.must(leader.store.GetLog(index, &want))
+		if got.Term != want.Term || !bytes.Equal(got.Data, want.Data) {
+			s.Fatalf("the follower has %+v, want %+v", got, want)
+		}
+	}
+}
+
+// Plain Raft needs about 5 seconds. So would a version that ignored the entries from transport.AddCommitted when it records
+// the follower's progress, or that did not reuse its response.
+func TestDistantNodeCatchesUpQuickly(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.returnBehind(5000, 0)
+		s.wantCatchUp(n[0], n[2], 2*time.Second)
+	})
+}
+
+func TestNodeCatchesUpThroughLeaderChange(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.returnBehind(5000, 0)
+		s.waitFor("the first entries", func() bool { return n[2].raft.LastIndex() > 100 })
+		s.must(n[0].Transfer(s.Context(), n[1].id()))
+		equal(s, "behind after the change", n[2].raft.LastIndex() < 5000, true)
+		s.wantCatchUp(n[1], n[2], 2*time.Second)
+	})
+}
+
+func TestNodeCatchesUpOverALinkTooSlowForFilledRequests(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.returnBehind(2000, time.Second/50_000)
+		s.wantCatchUp(n[0], n[2], 20*time.Second)
+	})
 }

@@ -191,7 +191,7 @@ func (s *sim) listen(n *node) (startRaft func()) {
 	m := New(cfg)
 	e.manager, e.raft = m, transport.NewRaft(transport.RaftConfig{
 		Address: e.advertise, Dial: m.DialRaft, Observe: m.Observe, MayAwaitReturn: m.MayAwaitReturn,
-		LimitCommit: func(index uint64) uint64 { return index }, Logger: hclog.NewNullLogger(),
+		LimitCommit: func(index uint64) uint64 { return index }, Log: n.store, Logger: hclog.NewNullLogger(),
 	})
 	n.Manager, n.endpoint, n.stopped = m, e, stopped
 	e.open()

@@ -19,16 +19,17 @@ type simNetwork struct {
 	silent    map[string]bool      // addresses that drop all packets
 
 	raftDelay atomic.Int64 // how many nanoseconds each request of Raft takes to arrive
+	byteDelay atomic.Int64 // how many nanoseconds each byte of such a request adds
 }
 
 // delayedConn is the dialing end of a Raft connection.
 type delayedConn struct {
 	net.Conn
-	delay *atomic.Int64
+	network *simNetwork
 }
 
 func (c delayedConn) Write(p []byte) (int, error) {
-	time.Sleep(time.Duration(c.delay.Load()))
+	time.Sleep(time.Duration(c.network.raftDelay.Load() + int64(len(p))*c.network.byteDelay.Load()))
 	return c.Conn.Write(p)
 }
 
@@ -114,7 +115,7 @@ func (e *endpoint) Dial(ctx context.Context, address string, p transport.Purpose
 	near, far := net.Pipe()
 	e.conns, remote.conns = append(e.conns, near), append(remote.conns, far)
 	go remote.raft.Handle(far, e.manager.Introduce())
-	return delayedConn{near, &e.net.raftDelay}, remote.manager.Introduce(), nil
+	return delayedConn{near, e.net}, remote.manager.Introduce(), nil
 }
 
 func (e *endpoint) Call(ctx context.Context, address string, req, resp any) (transport.Peer, error) {

@@ -31,6 +31,8 @@ type RaftConfig struct {
 	// background (see package storage), so Raft can count an entry as committed before it is on the leader's disk.
 	// LimitCommit hides such entries from the followers.
 	LimitCommit func(index uint64) uint64
+	// Log is this node's log, for AddCommitted.
+	Log raft.LogStore
 	// MayAwaitReturn reports whether a failed AppendEntries of the given term may go on waiting for its follower; see
 	// awaitReturn. It must return false once Raft has ended that replication, because a shutdown waits for the call.
 	MayAwaitReturn func(id raft.ServerID, term uint64) bool
@@ -82,6 +84,7 @@ func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAd
 
 // AppendEntries implements raft.Transport.
 func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	AddCommitted(args, resp, t.cfg.LimitCommit, t.cfg.Log)
 	safe := WithSafeCommit(args, t.cfg.LimitCommit)
 	t.stale.skipCheck(id, safe) // changes only the copy
 	err := t.NetworkTransport.AppendEntries(id, withID(id, at), safe, resp)

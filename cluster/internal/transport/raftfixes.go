@@ -13,8 +13,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// returnPollInterval is how often awaitReturn checks whether it can stop waiting.
-const returnPollInterval = 20 * time.Millisecond
+const (
+	// returnPollInterval is how often awaitReturn checks whether it can stop waiting.
+	returnPollInterval = 20 * time.Millisecond
+	// catchUpBytes is the size to which AddCommitted fills a request. A link of 1 Mbit/s carries that within RaftTimeout.
+	catchUpBytes = 128 << 10
+	// entryOverhead is about what an entry takes on the wire besides its data.
+	entryOverhead = 64
+)
 
 // WithSafeCommit returns a copy of the request with a commit index that is safe for the follower. For
 // limitCommit, see RaftConfig.
@@ -27,6 +33,44 @@ func WithSafeCommit(args *raft.AppendEntriesRequest, limitCommit func(index uint
 	safe := *args
 	safe.LeaderCommitIndex = min(limitCommit(args.LeaderCommitIndex), lastInRequest)
 	return &safe
+}
+
+// AddCommitted adds further entries to a request for a follower that is behind, up to catchUpBytes. Call it with Raft's
+// own args and resp, before the request is sent. For limitCommit, see RaftConfig.
+//
+// hashicorp/raft 1.7.3 sends such a follower MaxAppendEntries per round trip, whatever their size. After the call, Raft
+// takes the follower's progress from args.Entries, and so continues after the added entries.
+func AddCommitted(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, limitCommit func(index uint64) uint64, log raft.LogStore) {
+	// Raft reuses resp for a series of requests, and starts a new series after an error. The first request of a series
+	// stays small, so a follower advances even if its link is too slow for catchUpBytes.
+	previousAccepted := resp.Success
+	if !previousAccepted || len(args.Entries) == 0 {
+		return
+	}
+
+	size := 0
+	for _, entry := range args.Entries {
+		size += entryOverhead + len(entry.Data)
+	}
+
+	// Only committed entries stay the same if this node is deposed meanwhile.
+	committed := limitCommit(args.LeaderCommitIndex)
+	lastInRequest := args.PrevLogEntry + uint64(len(args.Entries))
+	for index := lastInRequest + 1; index <= committed && size < catchUpBytes; index++ {
+		entry := new(raft.Log)
+		if err := log.GetLog(index, entry); err != nil {
+			return // Raft meets the error itself in its next request
+		}
+		if len(entry.Data) == 0 {
+			return // possibly a placeholder of package storage, which must never be replicated
+		}
+
+		size += entryOverhead + len(entry.Data)
+		if size > catchUpBytes {
+			return
+		}
+		args.Entries = append(args.Entries, entry)
+	}
 }
 
 // HasSnapshotEntry reports whether the follower already has the last entry of a snapshot, by sending it an

@@ -59,6 +59,37 @@ func TestFollowerCommitsOnlyMatchedEntries(t *testing.T) {
 	}
 }
 
+func TestRequestIsFilledOnlyWithCommittedEntriesThatFit(t *testing.T) {
+	const third = catchUpBytes / 3
+	for name, c := range map[string]struct {
+		sizes              []int // of the entries in the log; Raft's request has the first
+		committed, fsynced uint64
+		want               int
+	}{
+		"all":           {[]int{1, 1, 1}, 3, 3, 3},
+		"not committed": {[]int{1, 1, 1}, 2, 3, 2},
+		"not fsynced":   {[]int{1, 1, 1}, 3, 2, 2},
+		"deleted":       {[]int{1, 1}, 3, 3, 2},
+		"placeholder":   {[]int{1, 0, 1}, 3, 3, 1},
+		"full":          {[]int{third, third, third}, 3, 3, 2},
+		"large entry":   {[]int{1, catchUpBytes, 1}, 3, 3, 1},
+	} {
+		var entries []*raft.Log
+		for i, size := range c.sizes {
+			entries = append(entries, &raft.Log{Index: uint64(i + 1), Term: 1, Data: make([]byte, size)})
+		}
+		log := raft.NewInmemStore()
+		log.StoreLogs(entries)
+
+		args := &raft.AppendEntriesRequest{Entries: []*raft.Log{entries[0]}, LeaderCommitIndex: c.committed}
+		limitCommit := func(index uint64) uint64 { return min(index, c.fsynced) }
+		AddCommitted(args, &raft.AppendEntriesResponse{Success: true}, limitCommit, log)
+		if got := len(args.Entries); got != c.want {
+			t.Errorf("%s: the request has %d entries, want %d", name, got, c.want)
+		}
+	}
+}
+
 func TestSnapshotDeletesOnlyAnOutdatedLog(t *testing.T) {
 	for snapshotIndex, wantLast := range map[uint64]uint64{2: 3, 9: 0} {
 		_, log, leader := startFollower(t)
