@@ -238,7 +238,7 @@ func (s *clockSim) stable() {
 
 func (s *clockSim) openDelay() {
 	if len(s.delays) == 0 || s.delays[len(s.delays)-1].to != 0 {
-		// A new leader does not know the time since the last tick, which is up to a second.
+		// A new leader does not know the time since the last tick, which is up to a second while there is a lease.
 		s.delays = append(s.delays, span{from: s.now - time.Second})
 	}
 }

@@ -18,11 +18,11 @@ import (
 const (
 	// A tick is an entry without requests. It advances the state machine's clock, so that leases and waits expire.
 	//
-	// While any deadline exists, the leader ticks at least every maxTickInterval, even if nothing is due. After a
-	// restart, the clock continues from the last entry, so the time since that entry is added to every lease. Regular
-	// ticks keep that time short.
-	minTickInterval = 5 * time.Millisecond
-	maxTickInterval = time.Second
+	// The leader ticks even if nothing is due. After a restart, the clock continues from the last entry, so the time since
+	// that entry is added to every lease and pause, and refills no budget. Regular ticks keep that time short.
+	minTickInterval  = 5 * time.Millisecond
+	maxTickInterval  = time.Second // while a lease, a wait or a quarantine can end
+	idleTickInterval = time.Minute // otherwise, so that the disks can rest
 	// termStartRetry is how often a new leader checks on its TermStart entry, and proposes another if that has failed.
 	termStartRetry = 20 * time.Millisecond
 )
@@ -248,7 +248,7 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 	}()
 }
 
-// untilTick returns the time until the next tick, which is 0 or less if one is due.
+// untilTick returns how long to sleep before checking for a tick again, which is 0 or less if one is due.
 func (p *proposer) untilTick(lead *leadership) time.Duration {
 	_, inFlight := p.batcher.Load()
 	if inFlight > 0 {
@@ -258,18 +258,22 @@ func (p *proposer) untilTick(lead *leadership) time.Duration {
 	state := p.view()
 	now := p.clock.Monotonic()
 	earliest := p.lastEntry + minTickInterval - now
-	latest := p.lastEntry + maxTickInterval - now
 
 	if state.version < p.version() {
 		return earliest // the last member was upgraded, and only an entry raises the state's version
-	}
-	if !state.hasDeadline {
-		return maxTickInterval
 	}
 	if state.hasBacklog {
 		return 0
 	}
 
-	untilDeadline := lead.clock.until(state.nextDeadline, now)
-	return min(max(untilDeadline, earliest), latest)
+	interval := idleTickInterval
+	if state.stats.Expiring > 0 || state.stats.Waiters > 0 || state.stats.Quarantined > 0 {
+		interval = maxTickInterval
+	}
+	next := p.lastEntry + interval - now
+	if state.hasDeadline {
+		untilDeadline := lead.clock.until(state.nextDeadline, now)
+		next = min(next, max(untilDeadline, earliest))
+	}
+	return min(next, maxTickInterval) // nothing wakes the proposer when the last member is upgraded
 }

@@ -170,36 +170,67 @@ func TestInternalRequestsSurviveLeaderChange(t *testing.T) {
 	})
 }
 
-func TestEntryIsWrittenEverySecondWhileAnythingHasADeadline(t *testing.T) {
+func TestLeaderTicksEverySecondOnlyWhileALeaseWaitOrQuarantineCanEnd(t *testing.T) {
+	persist := semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Lease: semaphore.Persist}
+	// A semaphore that an acquire has created keeps a deadline, at which it is removed.
+	briefJob := semaphore.Acquire{Key: "job", Holder: "a", Permits: 1, Lease: time.Second, Create: true, Capacity: 2}
+	quarantine := semaphore.Create{Key: "job", Capacity: 2, Settings: semaphore.Settings{
+		Quarantine: semaphore.OptionalDuration{Set: true, Value: time.Hour},
+	}}
+
+	for name, test := range map[string]struct {
+		requests []semaphore.Request
+		want     time.Duration
+	}{
+		"lease":                    {[]semaphore.Request{forHolder("a", 0)}, time.Second},
+		"wait":                     {[]semaphore.Request{persist, forHolder("b", time.Hour)}, time.Second},
+		"quarantine":               {[]semaphore.Request{quarantine, briefJob}, time.Second},
+		"no deadline":              {nil, time.Minute},
+		"finished job":             {[]semaphore.Request{briefJob}, time.Minute},
+		"finished job and PERSIST": {[]semaphore.Request{briefJob, persist}, time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLeader(t, func(t *testing.T, c *fakeRaft) {
+				c.capacity(1)
+				for _, request := range test.requests {
+					c.do(request)
+				}
+				time.Sleep(2 * briefJob.Lease)
+
+				for range 10 {
+					began := time.Now()
+					time.Sleep(test.want)
+					if n := len(c.entries(began)); n != 1 {
+						t.Fatalf("%d entries in %v, want 1", n, test.want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestRestartKeepsTheRefillOfAQuietBudget(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
-		c.capacity(1)
-		c.grant("a")
-		began := time.Now()
-		const span = 30 * time.Second
-		time.Sleep(span)
-		entries := c.entries(began)
-		last := began
-		for _, at := range append(entries, time.Now()) {
-			if gap := at.Sub(last); gap > maxTickInterval {
-				t.Errorf("no entry for %v, want one every %v", gap, maxTickInterval)
-			}
-			last = at
-		}
-		if most := int(span/maxTickInterval) + 1; len(entries) > most {
-			t.Errorf("%d entries in %v, want at most %d", len(entries), span, most)
+		const amount = 1000
+		c.do(semaphore.Create{Key: "k", Capacity: 1, Settings: semaphore.Settings{Budget: semaphore.NewBudget(amount, time.Hour, amount)}})
+		c.do(semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Lease: time.Second, Cost: 900})
+		time.Sleep(time.Hour)
+
+		c.restart()
+		c.elect()
+		if got := c.do(semaphore.Inspect{Key: "k"}).(*semaphore.Info).BudgetAvailable; got != amount {
+			t.Errorf("%d of the budget is available, want %d", got, amount)
 		}
 	})
 }
 
-func TestNoEntryIsWrittenWhileNothingHasADeadline(t *testing.T) {
+func TestDeadlineBetweenIdleTicksIsMet(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
-		c.capacity(1)
-		began := time.Now()
-		time.Sleep(time.Hour)
-		c.do(semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Lease: semaphore.Persist})
-		time.Sleep(time.Hour)
-		if n := len(c.entries(began)); n != 1 {
-			t.Errorf("%d entries in two hours, want the one of the request", n)
+		const idle = 90500 * time.Millisecond
+		c.do(semaphore.Create{Key: "k", Capacity: 1, Settings: semaphore.Settings{Idle: semaphore.OptionalDuration{Set: true, Value: idle}}})
+		time.Sleep(idle + minTickInterval)
+		if left := c.node.stateMachine.view.Load().stats.Semaphores; left != 0 {
+			t.Errorf("%d semaphores are left after their idle time, want 0", left)
 		}
 	})
 }

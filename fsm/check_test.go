@@ -101,7 +101,7 @@ func (s *State) checkIntegrity() error {
 	stats := Stats{
 		Semaphores: s.stats.Semaphores, Holders: s.stats.Holders, InUse: s.stats.InUse,
 		Quarantined: s.stats.Quarantined, Waiters: s.stats.Waiters, Disconnected: s.stats.Disconnected,
-		Memory: s.stats.Memory, SemaphoreMemory: s.stats.SemaphoreMemory,
+		Memory: s.stats.Memory, SemaphoreMemory: s.stats.SemaphoreMemory, Expiring: s.stats.Expiring,
 	}
 	switch {
 	case err != nil:
@@ -153,6 +153,9 @@ func (t *Stats) add(sem *semState) {
 	t.Holders += int64(sem.grants.len())
 	t.InUse += sem.inUse
 	t.Quarantined += sem.quarantined
+	if sem.hasExpiringGrant() {
+		t.Expiring++
+	}
 	for _, w := range sem.queued() {
 		t.Waiters++
 		if w.disconnected() {

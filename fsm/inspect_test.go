@@ -99,7 +99,7 @@ func TestCountersTrackEveryOutcome(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	stats := n.s.Stats()
-	wantStats := Stats{Semaphores: 1, Holders: 1, InUse: 1, Granted: 3, Released: 1, Renewed: 1, Expired: 1, Refused: 1, TimedOut: 1}
+	wantStats := Stats{Semaphores: 1, Holders: 1, Expiring: 1, InUse: 1, Granted: 3, Released: 1, Renewed: 1, Expired: 1, Refused: 1, TimedOut: 1}
 	wantStats.Memory = stats.Memory // the model test checks it
 	wantStats.SemaphoreMemory = sizeOfSemaphore("k")
 	if stats != wantStats {

@@ -209,6 +209,7 @@ func (s *State) finishRestore(req *RestoreChunk, summary backupfile.Summary) *se
 func (t *Stats) takeGauges(from Stats) {
 	t.Semaphores = from.Semaphores
 	t.Holders = from.Holders
+	t.Expiring = from.Expiring
 	t.InUse = from.InUse
 	t.Quarantined = from.Quarantined
 	t.Waiters = from.Waiters

@@ -93,6 +93,9 @@ type semState struct {
 	next Time
 	// index is its place in State.due.
 	index int32
+	// expiring is set while the semaphore counts toward Stats.Expiring. State.schedule updates it.
+	// Invariant: between requests, it equals hasExpiringGrant.
+	expiring bool
 }
 
 func (sem *semState) before(other *semState) bool {
@@ -105,6 +108,10 @@ func (sem *semState) before(other *semState) bool {
 func (sem *semState) heapIndex() *int32 { return &sem.index }
 
 func (sem *semState) unused() bool { return sem.grants.len() == 0 && sem.waiters == nil }
+
+func (sem *semState) hasExpiringGrant() bool {
+	return sem.grants.len() > 0 && sem.grants.first().deadline() != never
+}
 
 // taken returns the number of permits that are not free.
 func (sem *semState) taken() int64 { return sem.inUse + sem.quarantined }

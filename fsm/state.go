@@ -154,10 +154,24 @@ func (s *State) remove(sem *semState) {
 	s.stats.Quarantined -= sem.quarantined
 	s.stats.Memory -= sem.memory
 	s.stats.SemaphoreMemory -= sem.ownSize()
+	s.setExpiring(sem, false)
+}
+
+// setExpiring sets sem.expiring, and updates Stats.Expiring to match.
+func (s *State) setExpiring(sem *semState, expiring bool) {
+	if sem.expiring {
+		s.stats.Expiring--
+	}
+	sem.expiring = expiring
+	if sem.expiring {
+		s.stats.Expiring++
+	}
 }
 
 // schedule updates sem in the deadline heap. Call it after any change that can move a deadline of sem.
 func (s *State) schedule(sem *semState) {
+	s.setExpiring(sem, sem.hasExpiringGrant())
+
 	previous := sem.next
 	sem.next = sem.dueAt()
 	switch {
