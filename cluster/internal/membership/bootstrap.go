@@ -222,8 +222,8 @@ func (b *bootstrapper) recordCaller(from transport.Peer) []string {
 	return earlier
 }
 
-// recordConnection records a connection of any purpose, if it is a memberCall. Probes alone would not do: followers
-// send none for as long as they take this node for their leader.
+// recordConnection records a request or a connection of any purpose, if it is a memberCall. Probes alone would not do:
+// followers send none for as long as they take this node for their leader.
 func (b *bootstrapper) recordConnection(from transport.Peer) {
 	if b.self.hasState() || from.Cluster == "" || from.Node == b.self.id {
 		return

@@ -319,6 +319,20 @@ func TestLoneFounderWaitsWhileAClusterCallsIt(t *testing.T) {
 	})
 }
 
+func TestLoneFounderWaitsWhileAClusterCallsItOnOneConnection(t *testing.T) {
+	simulate(t, func(s *sim) {
+		member := s.newCluster(1)[0]
+		n := s.newNode(s.newNode()) // its join address is dead, so it may not join just any caller
+		n.cfg.BootstrapExpect = 1
+		s.start(n)
+		for range 20 {
+			s.must(errOf(member.list.refreshClient().probe(s.Context(), n.listen)))
+			time.Sleep(time.Second)
+		}
+		s.wantError(n.Ready(false), "a member of an existing cluster calls this node")
+	})
+}
+
 func TestPausedFounderHasNotListened(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newNode()

@@ -41,6 +41,7 @@ type Network interface {
 	Address() string
 	Dial(ctx context.Context, address string, p transport.Purpose) (net.Conn, transport.Peer, error)
 	Call(ctx context.Context, address string, request, response any) (transport.Peer, error)
+	Poll(ctx context.Context, address string, request, response any) (transport.Peer, error)
 }
 
 // Config configures a Manager. The callbacks must be safe for concurrent use. Except for Stop, they

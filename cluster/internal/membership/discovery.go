@@ -21,7 +21,7 @@ func (c client) probe(ctx context.Context, address string) (nodeInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var resp response
-	_, err := c.self.Network.Call(ctx, address, request{Op: opInfo}, &resp)
+	_, err := c.send(ctx, address, request{Op: opInfo}, &resp)
 	return resp.Info, err
 }
 

@@ -141,7 +141,7 @@ func (n *evasiveNetwork) Call(_ context.Context, _ string, _, resp any) (transpo
 func TestLeaderFollowsOnlyOneAdvertisedAddress(t *testing.T) {
 	network := &evasiveNetwork{}
 	self := &localNode{Config: Config{Network: network}}
-	c := &changer{self: self, client: client{self}}
+	c := &changer{self: self, client: client{self: self}}
 	if _, err := c.checkJoiner(t.Context(), "", "10.0.0.1:0"); err == nil || network.probes != 2 {
 		t.Errorf("got %v after %d probes, want an error after 2", err, network.probes)
 	}

@@ -35,7 +35,7 @@ type Manager struct {
 // New returns a Manager that answers probes but does no work until Start. The caller must call Close.
 func New(cfg Config) *Manager {
 	self := newLocalNode(cfg)
-	client := client{self}
+	client := client{self: self}
 	list := &memberList{self: self, client: client, records: make(map[string]record), polled: time.Now()}
 	list.synced.Store(self.standalone()) // there is nobody to ask
 	m := &Manager{

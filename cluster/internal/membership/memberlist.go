@@ -200,6 +200,14 @@ func (l *memberList) prune() {
 // poll probes all members and returns the info of those that answered, including this node, by ID. If
 // ctx ends first it returns errTimeout, because a missing answer then says nothing about the member.
 func (l *memberList) poll(ctx context.Context) (map[string]nodeInfo, error) {
+	return l.pollWith(ctx, l.client)
+}
+
+// refreshClient returns the client for the regular requests of refresh.
+func (l *memberList) refreshClient() client { return client{self: l.self, keepsConnections: true} }
+
+// pollWith is poll with the given client.
+func (l *memberList) pollWith(ctx context.Context, c client) (map[string]nodeInfo, error) {
 	// Probe both addresses of a member that has moved, because it may have moved back.
 	servers := l.self.servers()
 	var addresses []string
@@ -214,7 +222,7 @@ func (l *memberList) poll(ctx context.Context) (map[string]nodeInfo, error) {
 
 	own := l.self.info()
 	live := map[string]nodeInfo{l.self.id: own}
-	for _, node := range l.client.probeAll(ctx, addresses) {
+	for _, node := range c.probeAll(ctx, addresses) {
 		// This node's index is from before the probe, so entries that were written in the meantime do not count as lag.
 		if own.Role == RoleLeader {
 			node.Lag = new(max(0, int64(own.Applied)-int64(node.Applied)))
@@ -258,7 +266,7 @@ func (l *memberList) refresh(ctx context.Context) {
 	var err error
 	if l.self.leading() {
 		l.recordCommit(l.self.raft.AppliedIndex(), time.Now()) // so that this node is in sync when it steps down
-		_, err = l.poll(ctx)
+		_, err = l.pollWith(ctx, l.refreshClient())
 	} else {
 		err = l.copyFromLeader(ctx)
 	}
@@ -282,7 +290,7 @@ func (l *memberList) copyFromLeader(ctx context.Context) error {
 	}
 
 	asked := time.Now()
-	resp, err := l.client.call(ctx, l.address(id, address), request{Op: opMembers}, probeTimeout)
+	resp, err := l.refreshClient().call(ctx, l.address(id, address), request{Op: opMembers}, probeTimeout)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,20 @@ type memberReport struct {
 }
 
 // client calls other nodes. It is safe for concurrent use.
-type client struct{ self *localNode }
+type client struct {
+	self *localNode
+	// keepsConnections is only for memberList.refresh, whose requests are frequent and change nothing. Discovery and the
+	// checks before a change must learn which node answers a new connection.
+	keepsConnections bool
+}
+
+// send sends req on a kept connection or on a new one.
+func (c client) send(ctx context.Context, address string, req request, resp *response) (transport.Peer, error) {
+	if c.keepsConnections {
+		return c.self.Network.Poll(ctx, address, req, resp)
+	}
+	return c.self.Network.Call(ctx, address, req, resp)
+}
 
 // call sends req and waits up to timeout for the response. It returns a transport.NotSentError if the request
 // was not delivered, and errUncertain if the response was lost. Any other error comes from the server.
@@ -62,7 +75,7 @@ func (c client) call(ctx context.Context, address string, req request, timeout t
 	req.Timeout = time.Until(deadline) * 9 / 10 // leave time for the response
 
 	var resp response
-	_, err := c.self.Network.Call(ctx, address, req, &resp)
+	_, err := c.send(ctx, address, req, &resp)
 	if notSent(err) {
 		return response{}, err
 	}

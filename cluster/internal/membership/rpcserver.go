@@ -9,7 +9,7 @@ import (
 	"github.com/semserver/semserver/cluster/internal/transport"
 )
 
-// ServeRPC answers the request on a connection with purpose [transport.RPC] and closes the connection.
+// ServeRPC answers the requests on a connection with purpose [transport.RPC] and closes the connection.
 func (m *Manager) ServeRPC(conn net.Conn, from transport.Peer) {
 	transport.ServeCall(conn, probeTimeout, func(ctx context.Context, body json.RawMessage) (any, error) {
 		return m.serve(ctx, from, body)
@@ -18,6 +18,8 @@ func (m *Manager) ServeRPC(conn net.Conn, from transport.Peer) {
 
 // serve decodes and handles a request. An error with a code travels in the response, any other as text.
 func (m *Manager) serve(ctx context.Context, from transport.Peer, body []byte) (response, error) {
+	m.bootstrapper.recordConnection(from) // Admit runs only once for a connection that the caller keeps
+
 	var req request
 	if err := json.Unmarshal(body, &req); err != nil {
 		return response{}, fmt.Errorf("decode request: %w", err)

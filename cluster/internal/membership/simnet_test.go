@@ -33,7 +33,7 @@ func (c delayedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// blackhole makes new connections to address hang.
+// blackhole makes new connections and polls to address hang.
 func (s *simNetwork) blackhole(address string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -50,12 +50,15 @@ type endpoint struct {
 	// Guarded by net.mu.
 	conns       []net.Conn
 	raftBlocked bool
+	polled      map[string]*endpoint // the far ends of the connections that Poll keeps, by address
+	handshakes  int                  // how many this endpoint has begun
 }
 
 func (e *endpoint) open() {
 	e.net.mu.Lock()
 	defer e.net.mu.Unlock()
 	e.net.endpoints[e.listen] = e
+	e.polled = map[string]*endpoint{}
 }
 
 func (e *endpoint) close() {
@@ -86,6 +89,7 @@ func (e *endpoint) Address() string { return e.advertise }
 func (e *endpoint) handshake(ctx context.Context, address string, p transport.Purpose) (*endpoint, error) {
 	e.net.mu.Lock()
 	remote, silent := e.net.endpoints[address], e.net.silent[address]
+	e.handshakes++
 	e.net.mu.Unlock()
 	if silent {
 		<-ctx.Done()
@@ -123,6 +127,30 @@ func (e *endpoint) Call(ctx context.Context, address string, req, resp any) (tra
 	if err != nil {
 		return transport.Peer{}, transport.NotSentError{Err: err}
 	}
+	return e.exchange(ctx, remote, req, resp)
+}
+
+// Poll makes no further handshake while the same process answers at the address.
+func (e *endpoint) Poll(ctx context.Context, address string, req, resp any) (transport.Peer, error) {
+	e.net.mu.Lock()
+	remote := e.net.endpoints[address]
+	kept := remote != nil && remote == e.polled[address] && !e.net.silent[address]
+	e.polled[address] = remote
+	e.net.mu.Unlock()
+
+	if kept {
+		return e.exchange(ctx, remote, req, resp)
+	}
+	return e.Call(ctx, address, req, resp)
+}
+
+func (e *endpoint) handshakeCount() int {
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	return e.handshakes
+}
+
+func (e *endpoint) exchange(ctx context.Context, remote *endpoint, req, resp any) (transport.Peer, error) {
 	body, _ := json.Marshal(req)
 	result, err := remote.manager.serve(ctx, e.manager.Introduce(), body)
 	switch {

@@ -16,7 +16,7 @@ type Purpose byte
 const (
 	Raft    Purpose = 'r' // Raft's RPCs
 	Forward Purpose = 'f' // batches for the leader, and their replies
-	RPC     Purpose = 'a' // one Call
+	RPC     Purpose = 'a' // one Call, or a series of Polls
 )
 
 // Peer is the identity that a node sends in the handshake.

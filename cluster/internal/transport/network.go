@@ -45,6 +45,9 @@ type Network struct {
 	timeout  time.Duration // handshakeTimeout, unless a test changes it
 	handler  Handler
 	conns    *connTable
+	// kept maps an address to a *keptConn.
+	// Invariant: no call is in progress on these connections.
+	kept sync.Map
 	// strangerTicks delivers one value per strangerInterval, to the connections in the order in which they wait.
 	strangerTicks <-chan time.Time
 

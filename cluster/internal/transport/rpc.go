@@ -12,8 +12,13 @@ import (
 	"time"
 )
 
-// maxMessage limits an encoded request or response, in bytes.
-const maxMessage = 64 << 10
+const (
+	// maxMessage limits an encoded request or response, in bytes.
+	maxMessage = 64 << 10
+	// keepFor is how long Poll uses a connection. Only a new connection shows that the peer's name still resolves, and
+	// that the certificates are still valid.
+	keepFor = 10 * time.Second
+)
 
 var errTooLong = errors.New("message is too long")
 
@@ -26,22 +31,87 @@ func (n *Network) Call(ctx context.Context, address string, request, response an
 		return Peer{}, NotSentError{err}
 	}
 	defer c.Close()
+	return peer, callOn(ctx, c, address, request, response)
+}
+
+// keptConn is a connection that Poll uses for several calls.
+type keptConn struct {
+	net.Conn
+	self    Peer // this node's identity in the handshake
+	peer    Peer
+	expires time.Time
+}
+
+// Poll is like Call, but keeps the connection for the next Poll of that address, which saves a TLS handshake. The request
+// must change nothing, because the peer may get it twice, or despite a NotSentError.
+func (n *Network) Poll(ctx context.Context, address string, request, response any) (Peer, error) {
+	self := n.handler.Introduce()
+	n.closeOutdated(self)
+
+	if idle, ok := n.kept.LoadAndDelete(address); ok {
+		c := idle.(*keptConn)
+		err := n.callAndKeep(ctx, c, address, request, response)
+		if err == nil || ctx.Err() != nil {
+			return c.peer, err
+		}
+		// The peer may have restarted, so dial again.
+	}
+
+	dialed, peer, err := n.Dial(ctx, address, RPC)
+	if err != nil {
+		return Peer{}, NotSentError{err}
+	}
+	c := &keptConn{Conn: dialed, self: self, peer: peer, expires: time.Now().Add(keepFor)}
+	return peer, n.callAndKeep(ctx, c, address, request, response)
+}
+
+// closeOutdated closes the idle connections that have expired, or on which the peer knows this node by another identity.
+func (n *Network) closeOutdated(self Peer) {
+	for address, idle := range n.kept.Range {
+		c := idle.(*keptConn)
+		if c.self == self && time.Now().Before(c.expires) {
+			continue
+		}
+		stillIdle := n.kept.CompareAndDelete(address, c)
+		if stillIdle {
+			c.Close()
+		}
+	}
+}
+
+// callAndKeep makes one call on c, and then keeps or closes c.
+func (n *Network) callAndKeep(ctx context.Context, c *keptConn, address string, request, response any) error {
+	err := callOn(ctx, c, address, request, response)
+	if err != nil || ctx.Err() != nil {
+		c.Close()
+		return err
+	}
+
+	_, hasAnother := n.kept.LoadOrStore(address, c)
+	if hasAnother {
+		c.Close()
+	}
+	return nil
+}
+
+// callOn makes one call on c. After an error, or if ctx has ended, c must not be used again.
+func callOn(ctx context.Context, c net.Conn, address string, request, response any) error {
 	stop := context.AfterFunc(ctx, func() { interrupt(c) })
 	defer stop()
 
 	m, err := exchange(c, request)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return peer, fmt.Errorf("call %s: %w: %w", address, ctx.Err(), err)
+		return fmt.Errorf("call %s: %w: %w", address, ctx.Err(), err)
 	case err != nil:
-		return peer, fmt.Errorf("call %s: %w", address, err)
+		return fmt.Errorf("call %s: %w", address, err)
 	case m.Error != "":
-		return peer, &RejectedError{Reason: m.Error}
+		return &RejectedError{Reason: m.Error}
 	}
 	if err := json.Unmarshal(m.Body, response); err != nil {
-		return peer, fmt.Errorf("call %s: decode response: %w", address, err)
+		return fmt.Errorf("call %s: decode response: %w", address, err)
 	}
-	return peer, nil
+	return nil
 }
 
 // NotSentError is the error of a call that did not reach the peer, and so is safe to retry.
@@ -58,39 +128,55 @@ func exchange(c net.Conn, request any) (message, error) {
 	return readMessage(c)
 }
 
-// ServeCall serves one call on a connection with the purpose RPC, and closes it. The timeout limits reading the
-// request and writing the response. The context of handle is canceled when the caller disconnects.
+// ServeCall serves each call on a connection with the purpose RPC, and closes the connection. The timeout limits reading
+// the first request, and writing a response. The context of handle is canceled when the caller disconnects.
 func ServeCall(c net.Conn, timeout time.Duration, handle func(ctx context.Context, request json.RawMessage) (any, error)) {
-	// Closing the connection ends the watcher, so it must come before the wait.
-	var watcher sync.WaitGroup
-	defer watcher.Wait()
+	// Closing the connection ends the reader, so it must come before the wait.
+	var reader sync.WaitGroup
+	defer reader.Wait()
 	defer c.Close()
-
-	c.SetReadDeadline(time.Now().Add(timeout))
-	request, err := readMessage(c)
-	if err != nil {
-		return
-	}
-	c.SetReadDeadline(time.Time{})
 
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	watcher.Go(func() {
+
+	// The caller sends nothing during a call, so the reader notices at once when the connection ends.
+	requests := make(chan message)
+	c.SetReadDeadline(time.Now().Add(timeout))
+	reader.Go(func() {
+		defer close(requests)
 		defer cancel()
-		_, _ = c.Read(make([]byte, 1)) // the caller sends nothing more, so this returns when the connection ends
+		for {
+			request, err := readMessage(c)
+			if err != nil {
+				return
+			}
+			c.SetReadDeadline(time.Time{})
+
+			select {
+			case requests <- request:
+			case <-ctx.Done():
+				return
+			}
+		}
 	})
 
-	var response message
-	result, err := handle(ctx, request.Body)
-	if err != nil {
-		response.Error = err.Error()
-	} else {
-		response.Body = encode(result)
-	}
+	for request := range requests {
+		var response message
+		result, err := handle(ctx, request.Body)
+		if err != nil {
+			response.Error = err.Error()
+		} else {
+			response.Body = encode(result)
+		}
 
-	c.SetWriteDeadline(time.Now().Add(timeout))
-	if err := writeMessage(c, response); errors.Is(err, errTooLong) {
-		_ = writeMessage(c, message{Error: truncate(err.Error(), maxReason)})
+		c.SetWriteDeadline(time.Now().Add(timeout))
+		err = writeMessage(c, response)
+		if errors.Is(err, errTooLong) {
+			err = writeMessage(c, message{Error: truncate(err.Error(), maxReason)})
+		}
+		if err != nil {
+			return
+		}
 	}
 }
 

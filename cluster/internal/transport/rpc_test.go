@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 )
 
 // request tells the test handler, answer, how to respond.
@@ -44,6 +45,74 @@ func TestCall(t *testing.T) {
 			awaitNoConns(t, b)
 		})
 	}
+}
+
+// wantPoll polls b, and returns the connection that a has kept. That connection does not expire during the test.
+func wantPoll(t *testing.T, a, b *node) *keptConn {
+	t.Helper()
+	var got string
+	if _, err := a.Poll(t.Context(), b.Address(), request{"ab", 2}, &got); err != nil || got != "abab" {
+		t.Fatalf("got %q, %v, want abab", got, err)
+	}
+	idle, ok := a.kept.Load(b.Address())
+	if !ok {
+		t.Fatal("no connection was kept")
+	}
+	c := idle.(*keptConn)
+	c.expires = c.expires.Add(time.Hour)
+	return c
+}
+
+func TestPollKeepsItsConnection(t *testing.T) {
+	for kind, security := range kinds(t) {
+		t.Run(kind, func(t *testing.T) {
+			a, b := start(t, "a", Config{Security: security}), start(t, "b", Config{Security: security})
+			first := wantPoll(t, a, b)
+			if wantPoll(t, a, b) != first {
+				t.Error("the second poll has dialed again")
+			}
+
+			b.listener.Close()
+			_, err := a.Call(t.Context(), b.Address(), request{}, new(string))
+			if !errors.As(err, new(NotSentError)) {
+				t.Errorf("got %v, want that Call needs a new connection", err)
+			}
+		})
+	}
+}
+
+func TestPollReplacesItsConnection(t *testing.T) {
+	for name, spoil := range map[string]func(*node, string, *keptConn){
+		"expired":        func(_ *node, _ string, c *keptConn) { c.expires = time.Now() },
+		"new cluster ID": func(_ *node, _ string, c *keptConn) { c.self.Cluster = "former" },
+		"closed by the peer": func(_ *node, _ string, c *keptConn) {
+			c.Write([]byte("\xff\xff\xff\xff")) // an invalid length
+		},
+		"unanswered request": func(a *node, address string, _ *keptConn) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+			defer cancel()
+			a.Poll(ctx, address, request{"wait", 1}, new(string))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := start(t, "a", Config{}), start(t, "b", Config{})
+			first := wantPoll(t, a, b)
+			spoil(a, b.Address(), first)
+			if wantPoll(t, a, b) == first {
+				t.Error("the connection was used again")
+			}
+			if got := a.connCount(); got != 1 {
+				t.Errorf("%d connections are open, want 1", got)
+			}
+		})
+	}
+}
+
+func TestPollClosesTheConnectionToAFormerPeer(t *testing.T) {
+	a, b, former := start(t, "a", Config{}), start(t, "b", Config{}), start(t, "former", Config{})
+	wantPoll(t, a, former).expires = time.Now()
+	wantPoll(t, a, b)
+	awaitNoConns(t, former)
 }
 
 func TestCallReturnsHandlerError(t *testing.T) {
