@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 )
 
 // probeResult is a node's info and the address at which it answered.
@@ -21,7 +22,7 @@ func (c client) probe(ctx context.Context, address string) (nodeInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var resp response
-	_, err := c.send(ctx, address, request{Op: opInfo}, &resp)
+	_, err := c.send(ctx, address, request{Op: opInfo, Process: c.self.process}, &resp)
 	return resp.Info, err
 }
 
@@ -107,9 +108,26 @@ func (c client) duplicateFound(address string, other nodeInfo) {
 	c.self.logLimited(slog.LevelError, "another process runs on a copy of this node's data directory", "address", address)
 
 	bothCanGrant := c.self.onlyVoter() && other.running()
-	if bothCanGrant || !c.self.listedAtOwnAddress() {
+	older := c.self.started.Load() && other.Uptime < time.Since(c.self.created)
+	switch {
+	case !c.self.listedAtOwnAddress():
+		c.self.stop(errDuplicate)
+	case bothCanGrant && older:
+		c.awaitYoungerCopy(other)
+	case bothCanGrant:
 		c.self.stop(errDuplicate)
 	}
+}
+
+// awaitYoungerCopy gives a younger process time to stop first, because the older one probably has the holders. It does
+// not block. If the younger process still runs after listenTime, it evidently cannot find this one, so this one stops.
+func (c client) awaitYoungerCopy(other nodeInfo) {
+	firstFound, _ := c.self.youngerCopies.LoadOrStore(other.Process, time.Now())
+	if time.Since(firstFound.(time.Time)) > listenTime {
+		c.self.stop(errDuplicate)
+		return
+	}
+	c.self.copySuspected.Store(true)
 }
 
 // expandDNS expands a DNS name that stands for several nodes, such as a headless service in Kubernetes.

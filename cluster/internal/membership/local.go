@@ -30,6 +30,10 @@ type localNode struct {
 	draining   atomic.Bool           // HandOver was called
 	stopReason atomic.Pointer[error] // the reason given in the first call of stop
 
+	// For other processes with this node's ID; see client.duplicateFound.
+	copySuspected atomic.Bool // the reconciler's next round must run discovery
+	youngerCopies sync.Map    // nodeInfo.Process to the time.Time at which that process was first found running
+
 	// A node is pinned once it has accepted a connection from its cluster; see pin.
 	pinMu  sync.Mutex  // serializes pin and release
 	pinned atomic.Bool // Invariant: once it is set, the cluster ID does not change.

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -63,6 +64,51 @@ func TestCopyThatIsStartingStopsNoRunningNode(t *testing.T) {
 		equal(s, "stop reason", codeOf(s.waitStop(duplicate)), errDuplicate)
 		time.Sleep(2 * logInterval)
 		s.waitCluster(a)
+	})
+}
+
+// runCopyUnnoticed returns an only voter and a younger copy of it. Both lead, and the original has just found the copy.
+// The copy cannot reach the original until the network is healed.
+func (s *sim) runCopyUnnoticed(expect int) (original, duplicate *node) {
+	original = s.newCluster(1)[0]
+	duplicate = s.clone(original)
+	for _, n := range []*node{original, duplicate} {
+		n.cfg.Join = addresses(original, duplicate)
+		n.cfg.BootstrapExpect = expect
+		s.net.blackhole(n.listen)
+	}
+	s.restart(original)
+	time.Sleep(logInterval / 2) // so that the regular checks of the two are far apart
+	s.start(duplicate)
+	s.waitCluster(duplicate)
+
+	s.net.heal(duplicate.listen)
+	s.waitLog(original, "runs on a copy")
+	return original, duplicate
+}
+
+func TestYoungerOfTwoRunningCopiesStops(t *testing.T) {
+	for _, expect := range []int{1, 3} { // it decides how often a node looks for copies
+		t.Run(fmt.Sprint("expect ", expect), func(t *testing.T) {
+			simulate(t, func(s *sim) {
+				original, duplicate := s.runCopyUnnoticed(expect)
+				s.net.heal(original.listen)
+				time.Sleep(listenTime - 100*time.Millisecond)
+				equal(s, "stop reason of the copy", codeOf(duplicate.self.stopError()), errDuplicate)
+
+				s.stop(duplicate)
+				time.Sleep(2 * logInterval)
+				equal(s, "stop reason of the original", original.self.stopError(), nil)
+			})
+		})
+	}
+}
+
+func TestOlderCopyStopsIfTheYoungerCannotFindIt(t *testing.T) {
+	simulate(t, func(s *sim) {
+		original, _ := s.runCopyUnnoticed(1)
+		time.Sleep(2 * listenTime)
+		equal(s, "stop reason", codeOf(original.self.stopError()), errDuplicate)
 	})
 }
 

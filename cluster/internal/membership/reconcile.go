@@ -169,7 +169,9 @@ func (r *reconciler) reportMissingQuorum() {
 // checkJoinAddresses logs an error if a join address leads to another cluster. If discovery finds only
 // that cluster for discoveryTimeout, the node has the wrong flags or the wrong directory, and stops.
 func (r *reconciler) checkJoinAddresses(ctx context.Context) {
-	if len(r.self.Join) == 0 || time.Now().Before(r.nextJoinCheck) {
+	copySuspected := r.self.copySuspected.Swap(false)
+	due := copySuspected || !time.Now().Before(r.nextJoinCheck)
+	if len(r.self.Join) == 0 || !due {
 		return
 	}
 	var mismatch error

@@ -31,6 +31,8 @@ type request struct {
 	Expect int    `json:"expect,omitempty"` // for opReserve during bootstrap: the caller's BootstrapExpect
 	// Voters is set for opReserve during bootstrap. It lists the nodes that will form the cluster.
 	Voters []metadata `json:"voters,omitempty"`
+	// Process is set for opInfo. It is the caller's nodeInfo.Process.
+	Process string `json:"process,omitempty"`
 	// Timeout is how long the caller will wait. The server starts no change after that.
 	Timeout time.Duration `json:"timeout"`
 }

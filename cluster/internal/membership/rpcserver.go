@@ -40,6 +40,9 @@ func (m *Manager) serve(ctx context.Context, from transport.Peer, body []byte) (
 
 func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) (response, error) {
 	if req.Op == opInfo {
+		if from.Node == m.self.id && req.Process != m.self.process && m.self.onlyVoter() {
+			m.self.copySuspected.Store(true) // the caller may be waiting for this process to stop
+		}
 		return response{Info: m.handleInfo(from)}, nil
 	}
 

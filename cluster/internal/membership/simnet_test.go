@@ -40,6 +40,13 @@ func (s *simNetwork) blackhole(address string) {
 	s.silent[address] = true
 }
 
+// heal undoes blackhole.
+func (s *simNetwork) heal(address string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.silent, address)
+}
+
 // endpoint implements Network for one process.
 type endpoint struct {
 	net               *simNetwork
