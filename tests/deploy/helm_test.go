@@ -70,6 +70,23 @@ func TestChartRejectsInvalidValues(t *testing.T) {
 	}
 }
 
+// If DNS fails, both followers are not ready, but the quorum still needs one of them.
+func TestUnreadyPodsAreFreelyEvictedOnlyInRedisMode(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]string{
+		"replicas=3":                     "",
+		"replicas=3,redis.url=redis://r": "AlwaysAllow",
+	} {
+		budget, exists := parseManifest(render("--set", values))["PodDisruptionBudget/semserver"]
+		if !exists {
+			t.Fatalf("%s: there is no PodDisruptionBudget", values)
+		}
+		if got := budget.Spec.UnhealthyPodEvictionPolicy; got != want {
+			t.Errorf("%s: got the policy %q, want %q", values, got, want)
+		}
+	}
+}
+
 // The test evaluates the policy's rules. No network plug-in enforces them here.
 func TestNetworkPolicy(t *testing.T) {
 	t.Parallel()

@@ -22,6 +22,8 @@ type object struct {
 
 		Groups json.RawMessage // of a PrometheusRule
 
+		UnhealthyPodEvictionPolicy string // of a PodDisruptionBudget
+
 		PodSelector labelSelector // of a NetworkPolicy
 		Ingress     []struct {
 			Ports []struct{ Port int }
