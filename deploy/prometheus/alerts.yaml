@@ -40,6 +40,13 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.job }} has no leader and cannot grant or renew permits."
 
+      - alert: SemserverSeveralLeaders
+        expr: sum by (job) (semserver_leader) > 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value }} leaders, so its servers are not one cluster and can grant the same permits."
+
       # SemserverDown misses a member whose pod no longer exists, because Prometheus stops scraping it.
       - alert: SemserverVotersUnreachable
         expr: max by (job) (semserver_voters_unreachable) > 0

@@ -63,6 +63,21 @@ tests:
           - exp_labels: {severity: critical, job: s}
             exp_annotations: {summary: "Cluster s has no leader and cannot grant or renew permits."}
 
+  # The scrapes around a failover can show two leaders for a moment, as in minute 10.
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_leader{job="s",instance="a"}', values: 1x10 0x19 1x29}
+      - {series: 'semserver_leader{job="s",instance="b"}', values: 0x9 1x50}
+      - {series: 'semserver_leader{job="other",instance="c"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: SemserverSeveralLeaders, eval_time: 10m, exp_alerts: []}
+      - {alertname: SemserverSeveralLeaders, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverSeveralLeaders
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: s}
+            exp_annotations: {summary: "s has 2 leaders, so its servers are not one cluster and can grant the same permits."}
+
   - interval: 1m
     input_series:
       - {series: 'up{job="s",instance="a"}', values: 1x29 0x30}
