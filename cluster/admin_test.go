@@ -97,3 +97,13 @@ func TestClusterDownIncludesReason(t *testing.T) {
 		t.Errorf("got %v, want CLUSTERDOWN with %q", err, reason)
 	}
 }
+
+func TestWaitingNodeSaysThatItsNameResolvesToLoopback(t *testing.T) {
+	t.Parallel()
+	f := newTestCluster(t, 3, 3)
+	f.edit("a", func(c *Config) { c.PeerListen = "localhost:0" })
+	f.start("a")
+	const hint = "this node listens on the loopback address 127.0.0.1"
+	f.wantUnready("a", "found 1 of 3 expected nodes; "+hint)
+	f.wantLogged("a", hint)
+}

@@ -84,6 +84,7 @@ func (n *Node) openMembership() error {
 		return err
 	}
 	cfg.Network = n.network
+	cfg.ListenIP = n.network.ListenIP()
 	n.membership = membership.New(cfg)
 	return nil
 }

@@ -15,6 +15,7 @@ func TestBootstrapWaitsForExpectedNodes(t *testing.T) {
 		s.start(n[:2]...)
 		settle()
 		s.wantError(n[0].Ready(false), "this node has not joined a cluster yet: found 2 of 3 expected nodes")
+		equal(s, "mentions of loopback", n[0].log.Count("loopback"), 0)
 		s.start(n[2])
 		time.Sleep(400 * time.Millisecond)
 		equal(s, "clusters formed", n[0].log.Count("cluster formed"), 1)

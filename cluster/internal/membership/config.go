@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -48,8 +49,9 @@ type Network interface {
 // must not block.
 type Config struct {
 	Identity IdentityStore
-	Network  Network // nil for a standalone node, which has no peers
-	Dir      string  // data directory, for the cached member list
+	Network  Network    // nil for a standalone node, which has no peers
+	ListenIP netip.Addr // of the peer port, for messages
+	Dir      string     // data directory, for the cached member list
 	Logger   *slog.Logger
 
 	// HasState reports whether Dir holds Raft state, and StoredServers is the configuration in it. Both apply

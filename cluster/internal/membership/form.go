@@ -24,8 +24,7 @@ func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
 	}
 	expect := b.self.BootstrapExpect
 	if len(empty) < expect {
-		b.self.logLimited(slog.LevelInfo, "waiting for nodes to form a cluster", "expected", expect, "seen", len(empty), "join", b.self.Join)
-		return fmt.Errorf("found %d of %d expected nodes", len(empty), expect)
+		return b.reportMissingNodes(len(empty))
 	}
 
 	voters := empty[:expect]
@@ -45,6 +44,20 @@ func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
 	err = b.foundCluster(ctx, voters)
 	b.self.logIfError(slog.LevelInfo, "bootstrap failed; retrying", err)
 	return err
+}
+
+// reportMissingNodes logs that too few nodes were found, and returns the same as an error for the readiness check.
+func (b *bootstrapper) reportMissingNodes(found int) error {
+	expect := b.self.BootstrapExpect
+
+	// The operator may not know of the loopback address: Debian resolves a machine's own name to 127.0.1.1.
+	var hint string
+	if b.self.ListenIP.IsLoopback() {
+		hint = fmt.Sprintf("; this node listens on the loopback address %s (--peer-listen), which other machines cannot reach", b.self.ListenIP)
+	}
+
+	b.self.logLimited(slog.LevelInfo, "waiting for nodes to form a cluster"+hint, "expected", expect, "seen", found, "join", b.self.Join)
+	return fmt.Errorf("found %d of %d expected nodes%s", found, expect, hint)
 }
 
 // checkNoClusterCalls returns an error until this node has listened for listenTime, and no cluster has called it.

@@ -121,6 +121,9 @@ func newNetwork(cfg Config, creds credentials, l net.Listener) *Network {
 // Address returns this node's advertised address.
 func (n *Network) Address() string { return n.cfg.Advertise }
 
+// ListenIP returns the IP address to which the port is bound.
+func (n *Network) ListenIP() netip.Addr { return n.source }
+
 // Close closes the port and all connections, cancels dials, and waits for the handlers. It is idempotent.
 func (n *Network) Close() error {
 	n.cancel()
