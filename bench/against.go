@@ -44,9 +44,13 @@ func against(ctx context.Context, b *bench) error {
 		return err
 	}
 
+	secret, err := b.clusterSecretFlags()
+	if err != nil {
+		return err
+	}
 	clusters := map[string][]int{
-		threeNodes:      pids(b.startCluster(3).Nodes),
-		otherThreeNodes: pids(testserver.Config{Binary: b.against}.StartCluster(b.t, 3).Nodes),
+		threeNodes:      pids(b.startCluster(3, secret...).Nodes),
+		otherThreeNodes: pids(testserver.Config{Binary: b.against, Flags: secret}.StartCluster(b.t, 3).Nodes),
 	}
 	if err := b.recordIdle(ctx, clusters, 2*b.duration); err != nil {
 		return err

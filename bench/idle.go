@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -22,14 +25,27 @@ func idle(ctx context.Context, b *bench) error {
 	if err := b.buildJava(ctx); err != nil {
 		return err
 	}
+	secret, err := b.clusterSecretFlags()
+	if err != nil {
+		return err
+	}
 	clusters := map[string][]int{
-		threeNodes:          pids(b.startCluster(3).Nodes),
+		threeNodes:          pids(b.startCluster(3, secret...).Nodes),
 		etcdThreeNodes:      b.startEtcd(3).pids,
 		zooKeeperThreeNodes: b.startZooKeeper(ctx, 3).pids,
 	}
 
 	// An idle JVM has little to compile, but its start takes some seconds to die down.
 	return b.recordIdle(ctx, clusters, b.warmup/6)
+}
+
+// clusterSecretFlags returns the flags that make the nodes use TLS among themselves, as those of a real cluster do.
+func (b *bench) clusterSecretFlags() ([]string, error) {
+	file := filepath.Join(b.t.TempDir(), "secret")
+	if err := os.WriteFile(file, []byte(rand.Text()+rand.Text()), 0o600); err != nil {
+		return nil, err
+	}
+	return []string{"--cluster-secret-file", file}, nil
 }
 
 // recordIdle waits for the clusters to settle, and then measures all of them over the same periods.
