@@ -1,18 +1,18 @@
 -- capacity.lua decides which capacity applies to a request. semaphore.Acquire.Capacity states the rule.
 --
 -- Sem.capacity is the capacity for a request without CAPACITY, and the one that Keys.permits is filled for. Until an
--- operator sets it, it is the lowest CAPACITY among the grants, or that of the latest grant if none has one. In this
--- file, a number is a CAPACITY, where 0 stands for none.
+-- operator sets it, it is the lowest CAPACITY among the grants, or that of the latest grant if none has one.
+-- The variables named requested hold the CAPACITY of a request or of its grant, or 0 if the request had none.
 --
 -- Only the exceptions are counted, so a call costs no command and no field while all clients agree.
 --
--- Keys.capacities is a ZSET of the numbers above Sem.capacity that grants have. Each is the score of a member
--- "number:grants", such as "32:7".
+-- Keys.capacities is a ZSET of the CAPACITY values above Sem.capacity that grants have. Each is the score of a member
+-- "requested:grants". For example, "32:7" means that 7 grants have CAPACITY 32.
 --
--- Invariant: no grant has a number below Sem.capacity.
+-- Invariant: no grant has a CAPACITY below Sem.capacity.
 -- Invariant: Sem.higher_capacities is the size of Keys.capacities.
--- Invariant: Sem.other_grants is how many of Sem.grant_count have no number, or a higher one.
--- Invariant: Sem.latest_capacity is the number of the latest grant that had one, or 0 if that is Sem.capacity.
+-- Invariant: Sem.other_grants is how many of Sem.grant_count have no CAPACITY, or a higher one.
+-- Invariant: Sem.latest_capacity is the CAPACITY of the latest grant that had one, or 0 if that is Sem.capacity.
 -- Invariant: all three are 0 if an operator has set the capacity.
 
 local Capacity = {}
@@ -20,62 +20,62 @@ local Capacity = {}
 -- CHANGE_WORK is the cost of the commands that change Keys.capacities.
 local CHANGE_WORK = 8
 
--- count_higher adds count grants to a number in Keys.capacities, and returns how many it had before.
-local function count_higher(number, count)
+-- count_higher adds count grants to a CAPACITY in Keys.capacities, and returns how many it had before.
+local function count_higher(requested, count)
   local before = 0
-  local member = redis.call('ZRANGEBYSCORE', Keys.capacities, number, number)[1]
+  local member = redis.call('ZRANGEBYSCORE', Keys.capacities, requested, requested)[1]
   if member then
     before = tonumber(string.match(member, ':(%d+)'))
     Sem.higher_capacities = Sem.higher_capacities - Keys.write('ZREM', Keys.capacities, member)
   end
   if before + count > 0 then
-    member = Util.decimal(number) .. ':' .. Util.decimal(before + count)
-    Sem.higher_capacities = Sem.higher_capacities + Keys.write('ZADD', Keys.capacities, number, member)
+    member = Util.decimal(requested) .. ':' .. Util.decimal(before + count)
+    Sem.higher_capacities = Sem.higher_capacities + Keys.write('ZADD', Keys.capacities, requested, member)
   end
   Work.spend(CHANGE_WORK)
   return before
 end
 
--- lowest_grants returns how many grants have Sem.capacity as their number.
+-- lowest_grants returns how many grants have Sem.capacity as their CAPACITY.
 local function lowest_grants()
   return Sem.grant_count - Sem.other_grants
 end
 
-local function set_latest(number)
-  Sem.latest_capacity = number ~= Sem.capacity and number or 0
+local function set_latest(requested)
+  Sem.latest_capacity = requested ~= Sem.capacity and requested or 0
 end
 
--- change makes another number Sem.capacity. No grant may have a lower one.
-local function change(number)
+-- change sets Sem.capacity to a requested capacity. No grant may have a lower CAPACITY.
+local function change(requested)
   if lowest_grants() > 0 then
     count_higher(Sem.capacity, lowest_grants())
   end
-  local grants = count_higher(number, -Util.FOREVER) -- takes them all out
+  local grants = count_higher(requested, -Util.FOREVER) -- takes them all out
   Sem.other_grants = Sem.grant_count - grants
 
   local latest = Sem.latest_capacity > 0 and Sem.latest_capacity or Sem.capacity
-  Work.spend(Permits.fill_work(number - Sem.capacity))
-  Permits.resize(number)
+  Work.spend(Permits.fill_work(requested - Sem.capacity))
+  Permits.resize(requested)
   set_latest(latest)
 end
 
--- of returns the number of a request, or 0 if it has none or an operator overrules it.
+-- of returns the CAPACITY of a request, or 0 if it has none or an operator overrules it.
 function Capacity.of(request)
   return Sem.from_clients == 1 and request.capacity or 0
 end
 
--- is_open reports whether a request may bring a number above Sem.capacity, because no grant has one.
+-- is_open reports whether a request may bring a CAPACITY above Sem.capacity, because no grant has one.
 function Capacity.is_open()
   return Sem.from_clients == 1 and Sem.grant_count == Sem.other_grants and Sem.higher_capacities == 0
 end
 
--- limit returns how many permits may be held, at most, after a grant to a request with this number.
-function Capacity.limit(number)
-  if number == Sem.capacity or number == 0 or Sem.from_clients == 0 then
+-- limit returns how many permits may be held, at most, after a grant to a request with this CAPACITY.
+function Capacity.limit(requested)
+  if requested == Sem.capacity or requested == 0 or Sem.from_clients == 0 then
     return Sem.capacity
   end
-  if number < Sem.capacity or Capacity.is_open() then
-    return number
+  if requested < Sem.capacity or Capacity.is_open() then
+    return requested
   end
   return Sem.capacity
 end
@@ -94,24 +94,24 @@ function Capacity.prepare(limit)
   return true
 end
 
--- count accounts for count grants with this number, before Sem.grant_count does. A negative count subtracts them.
-function Capacity.count(number, count)
-  if number == Sem.capacity or Sem.from_clients == 0 then
+-- count accounts for count grants with this CAPACITY, before Sem.grant_count does. A negative count subtracts them.
+function Capacity.count(requested, count)
+  if requested == Sem.capacity or Sem.from_clients == 0 then
     return
   end
-  if number > 0 then
-    count_higher(number, count)
+  if requested > 0 then
+    count_higher(requested, count)
   end
   Sem.other_grants = Sem.other_grants + count
 end
 
--- note_grant records the number of a new grant.
-function Capacity.note_grant(number)
-  if Sem.is_plain and number == Sem.capacity then
+-- note_grant records the CAPACITY of a new grant.
+function Capacity.note_grant(requested)
+  if Sem.is_plain and requested == Sem.capacity then
     return -- Sem.latest_capacity is 0 already
   end
-  if number > 0 and Sem.from_clients == 1 then
-    set_latest(number)
+  if requested > 0 and Sem.from_clients == 1 then
+    set_latest(requested)
   end
 end
 
@@ -120,18 +120,18 @@ function Capacity.is_mixed()
   return Sem.higher_capacities > 0 or Sem.latest_capacity > 0
 end
 
--- settle moves on to the next number if the last grant with Sem.capacity has ended. That can add many free permits, so
+-- settle moves on to the next CAPACITY if the last grant with Sem.capacity has ended. That can add many free permits, so
 -- it may be left to a later call. Until then, the lower capacity stays in force.
 function Capacity.settle()
   if not Capacity.is_mixed() or lowest_grants() > 0 then
     return
   end
 
-  local number = Sem.latest_capacity
+  local requested = Sem.latest_capacity
   if Sem.higher_capacities > 0 then
-    number = tonumber(redis.call('ZRANGE', Keys.capacities, '0', '0', 'WITHSCORES')[2])
+    requested = tonumber(redis.call('ZRANGE', Keys.capacities, '0', '0', 'WITHSCORES')[2])
   end
-  Capacity.prepare(number)
+  Capacity.prepare(requested)
 end
 
 -- forget_grants drops the counts.

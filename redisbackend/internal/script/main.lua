@@ -100,8 +100,7 @@ end
 -- run_operations executes operations until one is deferred. The server sends that one and the rest again.
 local function run_operations()
   -- If check_holders in recovery.lua has left its decision to the next call, any operation could get a wrong answer.
-  local is_undecided = Permits.closed and Sem.recovery_ends_at == 0
-  if is_undecided and Work.behind then
+  if Recovery.is_suspected() and Work.behind then
     return
   end
 

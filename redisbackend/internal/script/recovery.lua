@@ -2,6 +2,15 @@
 -- and start clean when the leases of that moment have ended. Without one of these keys, a new grant could exceed the
 -- capacity or a holder's CAPACITY, or get a slot that is in use.
 --
+-- During a call, a semaphore is in one of three states:
+--
+--   state       Permits.closed  Sem.recovery_ends_at  meaning
+--   open        false           0                     The call has found no loss.
+--   suspected   true            0                     Keys.holders may be lost, so the call grants nothing.
+--   recovering  true            above 0               A key is lost, so no call grants or renews anything.
+--
+-- A suspicion is not stored. The next call starts in the state open, and check_holders decides again.
+--
 -- A recovery does not ask which key was lost. It drops the totals, the slots and the capacities, and treats every
 -- holder as a raw one, which has none of those. Its first step is a sweep (repair.lua), after which Keys.holders shows
 -- every lease that it or Keys.grants knew of. Nothing is granted or renewed until the last of them is gone.
@@ -27,12 +36,17 @@ local function last_score(limit)
   return tonumber(last[2]) or 0
 end
 
+-- is_suspected reports whether this call suspects a loss, but has started no recovery.
+function Recovery.is_suspected()
+  return Permits.closed and Sem.recovery_ends_at == 0
+end
+
 -- remaining_ms returns the time until grants resume, as clients see it, or 0 if they have not stopped.
 function Recovery.remaining_ms()
   if not Permits.closed then
     return 0
   end
-  if Sem.recovery_ends_at == 0 then
+  if Recovery.is_suspected() then
     return Call.remaining(sample_ends_at)
   end
   return Call.remaining(Sem.recovery_ends_at)
@@ -102,16 +116,20 @@ local function check_holders()
     sample_ends_at = math.max(sample_ends_at, score)
   end
 
+  local sample_has_live_grant = sample_ends_at >= Call.now
+  local sample_is_expired = #sample > 0 and not sample_has_live_grant
+  local sample_is_complete = #sample == 2 * Sem.grant_count
+  local grants_fit_capacity = Sem.granted_permits <= Sem.capacity
+
   -- A raw client that returns the permits of expired holders leaves their records. Those protect nobody, so a sweep drops them.
-  local only_expired = #sample > 0 and sample_ends_at < Call.now
-  if only_expired and #sample == 2 * Sem.grant_count then
+  if sample_is_expired and sample_is_complete then
     Repair.restart_sweep()
     return
   end
 
   -- The sample may have missed a live grant. So grant nothing, drop only expired records, and let the next call decide.
   -- That is not safe after a shrink, where Recovery.detect could no longer see a loss without those records.
-  if only_expired and Sem.granted_permits <= Sem.capacity then
+  if sample_is_expired and grants_fit_capacity then
     Permits.closed = true
     Work.start_phase(Work.FOR_UPKEEP)
     Repair.sweep()
@@ -122,7 +140,7 @@ local function check_holders()
   -- For a moment, raw clients can leave the very same keys: one has released our last grant, and another has popped that
   -- permit and is about to add itself. So a call that can leave the question open only grants nothing. After a real loss,
   -- a holder soon renews, or the reconciler finds that the permits stay missing.
-  if sample_ends_at >= Call.now and not call_needs_holders() then
+  if sample_has_live_grant and not call_needs_holders() then
     Permits.closed = true
     Repair.restart_sweep() -- it runs once the permits have turned up
     return
