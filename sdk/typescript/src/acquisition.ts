@@ -15,8 +15,8 @@ import {
 } from "./errors.js";
 import { Fallback } from "./failopen.js";
 import { grantedLease, Lease } from "./lease.js";
-import { type AcquireOptions, keywordArguments } from "./options.js";
-import { Permit } from "./permit.js";
+import { keywordArguments } from "./options.js";
+import { type AcquireOptions, Permit } from "./permit.js";
 import { type Command, ErrorReply, type Fields, toFields } from "./resp.js";
 import type { Outcome } from "./waits.js";
 

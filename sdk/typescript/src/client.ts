@@ -29,7 +29,6 @@ import { parseHandle } from "./handle.js";
 import { Lease } from "./lease.js";
 import { Lifetime } from "./lifetime.js";
 import {
-  type AcquireOptions,
   type ClientOptions,
   checkAcquireOptions,
   checkClientOptions,
@@ -37,7 +36,7 @@ import {
   checkDuration,
   checkString,
 } from "./options.js";
-import { Permit } from "./permit.js";
+import { type AcquireOptions, Permit } from "./permit.js";
 import type { Command, Reply } from "./resp.js";
 import { Waits } from "./waits.js";
 

@@ -1,7 +1,7 @@
 import { performance } from "./clock.js";
 import { isUnreachable, warn } from "./errors.js";
 import type { Failover } from "./failover.js";
-import type { AcquireOptions } from "./options.js";
+import type { RequestOptions } from "./options.js";
 
 /** Counts the work that a client runs without a permit. */
 export class FailOpen {
@@ -48,7 +48,7 @@ export class Fallback {
   constructor(
     readonly failOpen: FailOpen,
     readonly name: string,
-    readonly options: AcquireOptions,
+    readonly options: RequestOptions,
     readonly deadline: number,
   ) {}
 

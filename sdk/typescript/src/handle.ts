@@ -1,8 +1,10 @@
 import { checkString } from "./options.js";
-import type { SlotRange } from "./permit.js";
 
 /** Matches semserver:NAME:HOLDER:TOKEN:SLOTS. sdk/README.md specifies that format for all libraries. */
 const PATTERN = /^semserver:([^:]+):([^:]+):(\d{1,16}):(\d{1,16}-\d{1,16}(?:,\d{1,16}-\d{1,16})*)?$/;
+
+/** Consecutive slots, including both ends. */
+export type SlotRange = readonly [first: number, last: number];
 
 /** What another process needs to know about a detached grant. */
 export interface Handle {

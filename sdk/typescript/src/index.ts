@@ -23,5 +23,6 @@ export {
   ServerError,
   UnavailableError,
 } from "./errors.js";
-export type { AcquireOptions, ClientOptions } from "./options.js";
-export type { Permit, SlotRange } from "./permit.js";
+export type { SlotRange } from "./handle.js";
+export type { ClientOptions } from "./options.js";
+export type { AcquireOptions, Permit } from "./permit.js";

@@ -1,5 +1,4 @@
 import type { ConnectionOptions } from "node:tls";
-import type { Permit } from "./permit.js";
 
 /** Where the servers are, and how to log in. */
 export interface ClientOptions {
@@ -20,8 +19,8 @@ export interface ClientOptions {
   tls?: ConnectionOptions | undefined;
 }
 
-/** What to acquire, and how long to wait for it. */
-export interface AcquireOptions {
+/** All of `AcquireOptions` except `inside`, whose type `Permit` depends on this file. */
+export interface RequestOptions {
   /** The most permits in use, unless an operator has set the capacity. Creates the semaphore if necessary. */
   capacity?: number | undefined;
   /** How long to wait for a permit. 0 tries once. Default: no limit. */
@@ -49,8 +48,6 @@ export interface AcquireOptions {
   failOpenLimit?: number | undefined;
   /** Delays each start without a permit by a random time up to this, even beyond `waitMs`. Default: 0. */
   failOpenDelayMs?: number | undefined;
-  /** The permit of an enclosing block. Its loss ends the wait, and it costs nothing if this work never starts. */
-  inside?: Permit | undefined;
   /** Cancels the wait. It has no effect on a permit that is already held. */
   signal?: AbortSignal | undefined;
 }
@@ -125,7 +122,7 @@ export function checkClientOptions(options: ClientOptions): void {
   checkOptions(options, CLIENT_CHECKS);
 }
 
-const ACQUIRE_CHECKS: Checks<AcquireOptions> = {
+const ACQUIRE_CHECKS: Checks<RequestOptions & { inside?: unknown }> = {
   capacity: checkCount,
   waitMs: checkDuration,
   leaseMs: atLeast(200),
@@ -143,7 +140,7 @@ const ACQUIRE_CHECKS: Checks<AcquireOptions> = {
 };
 
 /** Throws if the options of an acquire are invalid. */
-export function checkAcquireOptions(options: AcquireOptions): void {
+export function checkAcquireOptions(options: RequestOptions): void {
   checkOptions(options, ACQUIRE_CHECKS);
 
   if (options.failOpen) return;

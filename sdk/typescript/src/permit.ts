@@ -1,13 +1,16 @@
 import { PermitLostError, warn } from "./errors.js";
-import { formatHandle } from "./handle.js";
+import { formatHandle, type SlotRange } from "./handle.js";
 import type { Lease } from "./lease.js";
-import { checkCount } from "./options.js";
+import { checkCount, type RequestOptions } from "./options.js";
 
 /** The largest budget. The server counts no cost as more, and a number that it cannot parse would fail the release. */
 const MAX_COST = 1e12;
 
-/** Consecutive slots, including both ends. */
-export type SlotRange = readonly [first: number, last: number];
+/** What to acquire, and how long to wait for it. */
+export interface AcquireOptions extends RequestOptions {
+  /** The permit of an enclosing block. Its loss ends the wait, and it costs nothing if this work never starts. */
+  inside?: Permit | undefined;
+}
 
 /** What stands behind a permit: a grant, or work that counts toward `failOpenLimit`. */
 export type Source = { lease: Lease; slots: readonly SlotRange[] } | { leaveFailOpen(): void };
