@@ -52,25 +52,10 @@ PACKAGES = $$($(GO) list ./... | grep -vE '/semserver/tests/$(if $(EXCEPT),|$(EX
 test: redis ## Run the tests that are next to the code, and check the documentation (PKG=./fsm ARGS='-run Lease' RACE=1)
 	GOGC=400 $(GO_TEST) -p 4 -parallel 8 $(or $(PKG),$(PACKAGES)) $(ARGS)
 
-# The module in tests/docs/testdata is left out, because it compiles only with a block from a page.
-MODULE_FILES = $(shell find . \( -name '.?*' -o -name node_modules -o -name testdata \) -prune -o -name go.mod -print)
-
-# Each clone needs a cache of its own. In a shared one, golangci-lint finds the results of another clone, with paths that no
-# exclusion matches.
 .PHONY: lint
-lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/.cache/golangci-lint
 lint: ## Lint every Go module, and check go.mod and the generated codecs
 	@tools/install-pinned golangci-lint
-	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "These files need gofmt:"; echo "$$files"; exit 1; fi
-	@for module in $(sort $(dir $(MODULE_FILES))); do \
-	  echo "== $$module"; \
-	  (cd $$module && golangci-lint run ./...) || exit; \
-	done
-	$(GO) mod verify
-	$(GO) mod tidy -diff
-	@before=$$(cksum fsm/schema_gen.go); $(GO) generate ./fsm; \
-	  if [ "$$before" != "$$(cksum fsm/schema_gen.go)" ]; then echo "fsm/schema_gen.go was out of date; commit the new one."; exit 1; fi
-	@for patch in tests/faults/trackrecord/*.patch; do git apply --check $$patch || { echo "Update $$patch."; exit 1; }; done
+	GO='$(GO)' tools/lint
 
 .PHONY: generate
 generate: ## Regenerate the codecs of the state machine and the reference pages
@@ -211,18 +196,9 @@ test-spin: ## Check the models of the parallel log write and of leases with spin
 	@tools/install spin cc
 	tests/spin/check $(SIZE)
 
-# By default, Go minimizes each new input for up to a minute, which would leave no time to fuzz.
-# Now and then, Go 1.26 reports the end of -fuzztime as a failure. Unlike a real one, that has no file name and no input.
 .PHONY: fuzz
 fuzz: ## Run every fuzz target (FUZZTIME=30s each)
-	@mkdir -p .cache
-	@for package in $$($(GO) list ./...); do \
-	  for target in $$($(GO) test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
-	    echo "== $$package $$target"; \
-	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x $$package | tee .cache/fuzz.log \
-	      || grep -qx '    context deadline exceeded' .cache/fuzz.log; \
-	  done; \
-	done
+	GO='$(GO)' tools/fuzz $(FUZZTIME)
 
 .PHONY: track-record
 track-record: redis ## Bring back each serious bug of the past, and check that its test finds it (BUGS=revoked-reissue)
@@ -235,30 +211,9 @@ bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine
 	$(GO) -C bench build -o ../.cache/bench/bench .
 	.cache/bench/bench $(ARGS)
 
-# The short suites come first, so that their failures show early. A failure does not stop the later steps.
 .PHONY: nightly
 nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
-	@failed=; \
-	step() { echo "== make $$* (after $${SECONDS}s)"; $(MAKE) "$$@" || failed+=$$'\n'"  make $$*"; }; \
-	step test PKG=./redisbackend/internal/script ARGS='-model-seeds=1000 -recipe-seeds=200'; \
-	step test-redis-clients ARGS=-all; \
-	step test-e2e RACE=1; \
-	step test-faults RACE=1; \
-	step test-valkey; \
-	step test-image; \
-	step test-release; \
-	step bench ARGS=-quick; \
-	step test-spin SIZE=long; \
-	step fuzz; \
-	step track-record; \
-	step test-sdk; \
-	step test-sdk MODES=frozen,cutoff,killed; \
-	step fencing FOR=5m; \
-	step crash-loop; \
-	step chaos NODES=3; \
-	step chaos NODES=5; \
-	step noisy; \
-	if [ -n "$$failed" ]; then echo "These steps failed:$$failed"; exit 1; fi
+	MAKE='$(MAKE)' .ci/nightly
 
 ##@ More: the console, the site and releases
 

@@ -1,4 +1,4 @@
-# To add a suite, add it to the target "nightly" in the Makefile. Only the tests on Kubernetes stand apart, because they need Docker.
+# To add a suite, add it to .ci/nightly. Only the tests on Kubernetes stand apart, because they need Docker.
 name: Nightly
 
 on:
