@@ -46,9 +46,11 @@ func expectGrantOrder(t *testing.T, c *resptest.Client, waiters []*resptest.Clie
 	}
 }
 
+// Unlike those of startCluster, these servers have the race detector whenever the test has it. So every pull request
+// checks a failover for data races.
 func TestQueueSurvivesLeaderCrash(t *testing.T) {
 	t.Parallel()
-	cluster := startCluster(t, 3)
+	cluster := testserver.StartCluster(t, 3)
 	old := cluster.Leader()
 	rest := cluster.Without(old)
 	c, waiters := fillQueue(t, rest[0], rest[1], rest[0], rest[1])
