@@ -27,7 +27,7 @@ endif
 
 .PHONY: demo
 demo: ## Show in half a minute how a semaphore protects a database from 121 starting pods
-	@echo "Building semserver, semctl and the demo. The first time takes a minute or two."
+	@echo "Building semserver, semctl and the demo. The first time takes a few minutes."
 	@$(MAKE) --silent --no-print-directory build
 	@CGO_ENABLED=0 $(GO) build -trimpath -o .cache/demo ./examples/pods
 	@.cache/demo $(ARGS)
