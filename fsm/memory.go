@@ -143,14 +143,14 @@ func (s *State) countMemory(sem *semState, delta int64) {
 	s.stats.Memory += delta
 }
 
-// countOwnMemory is countMemory for a part of sem.ownSize.
+// countOwnMemory is like countMemory, for bytes that belong to sem.ownSize. They also count in Stats.SemaphoreMemory.
 func (s *State) countOwnMemory(sem *semState, delta int64) {
 	s.countMemory(sem, delta)
 	s.stats.SemaphoreMemory += delta
 }
 
-// crowded reports whether the semaphores themselves take half of the quota or of Limits.MaxSemaphores. Holders and
-// waiters do not count, so that a long queue does not shorten the life of other semaphores.
+// crowded reports whether the semaphores take at least half of Limits.MaxMemory or of Limits.MaxSemaphores. The memory
+// of holders and waiters does not count, so that one long queue does not give other semaphores a short idle time.
 func (s *State) crowded() bool {
 	if s.limits.MaxMemory > 0 && 2*s.stats.SemaphoreMemory >= s.limits.MaxMemory {
 		return true
