@@ -31,7 +31,7 @@ func rejection(err error) error {
 // isMigrating reports whether Redis has refused a command because it is moving the command's hash slot.
 func isMigrating(err error) bool { return errors.Is(conn.Classify(err), conn.ErrMigrating) }
 
-// migrationError returns the client's error for such a refusal.
+// migrationError converts an error for which isMigrating is true into the error that the client gets.
 func migrationError(err error) error {
 	return semaphore.Errorf(semaphore.CodeDown, "%s; the request was not applied", oneLine(err))
 }

@@ -6,22 +6,23 @@ import (
 )
 
 const (
-	// maxMigration is how long Do blocks while Redis is moving a hash slot. A library gives up its connection after 2
-	// silent seconds, and needs that connection to renew the permits of other semaphores.
+	// maxMigration is how long Do blocks while Redis is moving a hash slot. Our client libraries close a connection after
+	// 2 seconds without a reply, and they need that connection to renew the permits of other semaphores.
 	maxMigration = time.Second
 	// stuckTTL is how long an unused worker remembers that its slot is stuck. A new worker would block Do again.
 	stuckTTL = time.Minute
 )
 
-// migration describes a worker's latest calls if a Redis Cluster has refused them because it is moving their hash slot.
-// Any other outcome of a call resets it to the zero value.
+// migration tracks a series of calls that a Redis Cluster has refused because it is moving the worker's hash slot. A
+// call with any other outcome resets the struct to its zero value.
 type migration struct {
 	err   error     // the last refusal, as clients get it
 	since time.Time // of the first refusal
 	stuck bool      // the refusals have lasted for more than maxMigration
 }
 
-// trackMigration takes the error of a failed call. Once the slot is stuck, it lets Do return.
+// trackMigration updates w.migration with the error of a failed call. Once the slot is stuck, it unblocks the
+// worker's requests.
 func (w *worker) trackMigration(err error) {
 	if !isMigrating(err) {
 		w.migration = migration{}

@@ -83,8 +83,8 @@ func (r *reconciler) pass(ctx context.Context) error {
 	names := registry{client: r.client, keys: r.env.layout.Registries(), maxScores: map[string]float64{}, skipMigrating: true}
 	var cursor uint64
 	for {
-		// New names wait for the next pass. If they came as fast as it probes, this one would never end, and nothing
-		// would return to the semaphores that were not idle yet.
+		// Leave newly created semaphores to the next pass. If clients created them as fast as this pass probes, the pass
+		// would never end. Semaphores that become idle after their probe would then never be deleted.
 		if err := names.endAtNewest(ctx, cursor); err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (r *reconciler) tryLock(ctx context.Context) (bool, error) {
 	case redis.IsOOMError(err):
 		return true, nil // a pass can free memory, so it runs without the lock
 	case isMigrating(err):
-		return true, nil // the other hash slots still need it
+		return true, nil // the lock's hash slot is being moved, but the other slots still need the pass
 	default:
 		return err == nil, err
 	}
@@ -155,7 +155,8 @@ func (r *reconciler) probe(ctx context.Context, names []string) ([]semaphore.Req
 			live:  pipe.ZCount(ctx, layout.Holders(name), minScore, "inf"),
 		}
 	}
-	// A missing field, a migration, or a rejected read as for a key of the wrong type, concerns only its own semaphore.
+	// Three kinds of error affect only one semaphore, and must not end the pass: a missing field, a slot migration, and a
+	// rejected read, such as WRONGTYPE.
 	_, err = pipe.Exec(ctx)
 	concernsOne := errors.Is(err, redis.Nil) || isMigrating(err) || rejection(conn.Classify(err)) != nil
 	if err != nil && !concernsOne {
@@ -181,7 +182,7 @@ func (r *reconciler) maintain(requests []semaphore.Request) {
 		missing, exists := reply.Value.(semaphore.Number)
 		switch {
 		case errors.Is(reply.Err, &semaphore.Error{Code: semaphore.CodeDown}):
-			// The health check logs an outage, and the worker a stuck slot. Both do so only once.
+			// Log nothing here. The health check already logs an outage once, and the worker logs a stuck migration once.
 		case reply.Err != nil:
 			r.env.Logger.Warn("cannot maintain semaphore", "semaphore", name, "error", reply.Err)
 		case !exists:

@@ -22,8 +22,8 @@ const (
 type registry struct {
 	client redis.UniversalClient
 	keys   []string
-	// maxScores has the highest score that page returns, for the keys that endAtNewest has limited. It may be nil
-	// if that method is not used.
+	// maxScores maps a key to the highest score that the method page reads from that key. endAtNewest adds the entries.
+	// The map may be nil if endAtNewest is never called.
 	maxScores map[string]float64
 	// skipMigrating makes page leave out the keys whose hash slots are being moved, instead of failing.
 	skipMigrating bool

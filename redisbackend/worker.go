@@ -170,7 +170,8 @@ func (w *worker) add(o *op, began time.Time) {
 	}
 	w.pending = append(w.pending, o)
 
-	// Redis has just refused a call, so do not hold up the client's other semaphores until the next retry.
+	// The slot's migration is stuck, and the next retry is not due yet. Let Do return now, or this request would hold up
+	// the client's requests for other semaphores.
 	if w.phase == backingOff && w.migration.stuck {
 		w.unblock(o)
 	}

@@ -168,7 +168,7 @@ func TestAnsweredCallEndsAMigration(t *testing.T) {
 	}
 }
 
-// It would repeat its call for as long as the slot is stuck.
+// A worker that stayed alive would repeat its abandoned call for as long as the slot is stuck.
 func TestStuckSlotKeepsNoWorkerWithAnAbandonedCall(t *testing.T) {
 	w := timedOutWorker(0)
 	w.sentAt = time.Now()

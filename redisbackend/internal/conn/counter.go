@@ -29,7 +29,7 @@ type writeCounter struct {
 
 // counterState is what the Client knows about the key of a writeCounter.
 type counterState struct {
-	// value is the highest value that a confirmed pipeline has returned since the last loss.
+	// value is the counter's highest value since the last loss, among the pipelines that the replicas have confirmed.
 	// Invariant: the key has at least this value, unless Redis has lost writes.
 	value int64
 	// losses counts the detected losses. Values from before and after a loss cannot be compared.
@@ -43,8 +43,8 @@ type increment struct {
 	by      int64
 	cmd     *redis.IntCmd
 
-	// unconfirmed means that the value may count pipelines that the replicas lack. Their calls have not succeeded yet,
-	// so a failover that drops those pipelines loses no acknowledged write.
+	// unconfirmed means that the result of cmd may include increments that the replicas lack, and so must not raise
+	// counterState.value. No client has seen those calls succeed, so a failover that drops them is not a loss.
 	unconfirmed bool
 }
 

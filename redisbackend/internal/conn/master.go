@@ -37,7 +37,7 @@ type master struct {
 
 	// Only health checks use these fields.
 	outOfMemory     bool      // as of the last health check that passed
-	awaitedReplicas int       // as in status, but kept while the checks fail
+	awaitedReplicas int       // like status.awaitedReplicas, but keeps its value while the checks fail
 	confirmedAt     time.Time // when that many replicas last confirmed a check's write
 }
 

@@ -20,7 +20,8 @@ var errUnconfirmed = errors.New("a replica has not confirmed the call")
 // addWait appends a WAIT to a pipeline, unless replicas is 0. The value of the returned command is the number of
 // replicas that have confirmed, or 0 after an error.
 //
-// The pipeline must contain a write. Since Redis 7.2, WAIT covers only what the master had when the connection last wrote.
+// The pipeline must contain a write. Since Redis 7.2, WAIT covers the replication stream only up to the last write on
+// the same connection.
 func (m *master) addWait(ctx context.Context, pipe redis.Pipeliner, replicas int) *redis.IntCmd {
 	// Half the timeout, so that Redis answers in time and the connection survives.
 	cmd := redis.NewIntCmd(ctx, "wait", replicas, m.client.opts.Timeout.Milliseconds()/2)
@@ -31,8 +32,8 @@ func (m *master) addWait(ctx context.Context, pipe redis.Pipeliner, replicas int
 }
 
 // checkReplicas sets m.awaitedReplicas to the number of replicas that confirm a write in time. The number rises at
-// once, and falls after replicaGrace. So a replica that is down or slow delays calls only once, like one that leaves
-// Kafka's in-sync set.
+// once, but falls only after replicaGrace. So a replica that is down or slow delays calls for that long, and is then no
+// longer awaited. Kafka's set of in-sync replicas works in the same way.
 //
 // following is the number of replicas according to INFO. checkReplicas returns how many count as in sync: the awaited
 // ones, or all of them if the Client does not use WAIT.
@@ -84,8 +85,8 @@ func (c *Client) AwaitedReplicas() int {
 	return slices.Min(counts)
 }
 
-// logReplicasLocked logs a change of AwaitedReplicas. A master cannot log its own number instead, because a Cluster's
-// failover replaces the master. The caller holds logMu.
+// logReplicasLocked logs a change of AwaitedReplicas. The Client tracks the number, because a Cluster's failover
+// creates a new master struct, which does not know the previous number. The caller holds logMu.
 func (c *Client) logReplicasLocked() {
 	awaited := c.AwaitedReplicas()
 	if awaited == c.loggedReplicas || c.Ready() != nil {

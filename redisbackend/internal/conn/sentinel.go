@@ -21,8 +21,9 @@ const (
 	// discoveryInterval is how often the list of Sentinels is refreshed while the master has all its replicas.
 	discoveryInterval = time.Minute
 
-	// A Sentinel pings its peers every second, and sends them a hello message every two; see isReached. The first limit
-	// is below replicaGrace, so that a master in a partition is out of use before calls stop waiting for its replicas.
+	// A Sentinel pings its peers every second, and sends them a hello message every two seconds; see isReached.
+	// maxPingAgeMillis is below replicaGrace, so that the Client stops using a partitioned master before calls stop
+	// waiting for that master's replicas.
 	maxPingAgeMillis  = 1500
 	maxHelloAgeMillis = 4000
 )
@@ -177,8 +178,9 @@ func (s *sentinels) ask(addr, master string) (peers []string, err error) {
 
 // isReached reports whether a Sentinel has recently heard from a peer, which is an element of SENTINEL SENTINELS.
 //
-// The pings show that a partition has begun. The flag s_down would show that only when the other side starts its
-// failover. When the partition ends, the pings succeed first, but only a hello message names the new master.
+// The age of the last ping reply detects the start of a partition. The flag s_down would come too late, when the other
+// side is already starting its failover. The age of the last hello message matters when the partition ends: pings
+// succeed first, but the Sentinel learns of the new master only from a hello message.
 func isReached(peer map[string]string) bool {
 	pingAge, _ := strconv.Atoi(peer["last-ok-ping-reply"])
 	helloAge, _ := strconv.Atoi(peer["last-hello-message"])

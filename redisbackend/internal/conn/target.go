@@ -85,7 +85,8 @@ func splitURL(text string) (urlParts, error) {
 		u.hosts = u.hosts[at+1:]
 	}
 
-	// A / or ? in a password ends the hosts early, and leaves the @ behind them. A socket has no host, and its path may have an @.
+	// An unescaped / or ? in a password is taken for the end of the hosts, so the @ lands in the path or the query. The
+	// URL of a Unix socket is exempt: it has no host, and its path may contain an @.
 	if u.hosts != "" && strings.Contains(u.path+u.query, "@") {
 		return urlParts{}, errors.New("in a password, write / as %2F and ? as %3F; after the host, write @ as %40")
 	}

@@ -1,26 +1,38 @@
 -- capacity.lua decides which capacity applies to a request. semaphore.Acquire.Capacity states the rule.
 --
--- Sem.capacity is the capacity for a request without CAPACITY, and the one that Keys.permits is filled for. Until an
--- operator sets it, it is the lowest CAPACITY among the grants, or that of the latest grant if none has one.
+-- Sem.capacity is the capacity in force. It applies to a request without CAPACITY, and decides how many free permits
+-- Keys.permits has. Unless an operator has set it, Sem.capacity is the lowest CAPACITY among the current grants. If no
+-- current grant has a CAPACITY, it is the CAPACITY that was granted last.
+--
 -- The variables named requested hold the CAPACITY of a request or of its grant, or 0 if the request had none.
 --
--- Only the exceptions are counted, so a call costs no command and no field while all clients agree.
+-- This file counts only the grants whose CAPACITY differs from Sem.capacity. So while all clients send the same
+-- CAPACITY, it runs no Redis command and stores nothing.
 --
--- Keys.capacities is a ZSET of the CAPACITY values above Sem.capacity that grants have. Each is the score of a member
--- "requested:grants". For example, "32:7" means that 7 grants have CAPACITY 32.
+-- Keys.capacities is a ZSET that counts the grants for each CAPACITY above Sem.capacity. The member "32:7", with the
+-- score 32, means that 7 grants have CAPACITY 32.
+--
+-- For example, while clients change from CAPACITY 8 to 32:
+--
+--   event                         Sem.capacity  Keys.capacities  Sem.other_grants  Sem.latest_capacity
+--   A acquires with CAPACITY 8    8             empty            0                 0
+--   B acquires with CAPACITY 32   8             "32:1"           1                 32
+--   C acquires without CAPACITY   8             "32:1"           2                 32
+--   A releases                    32            empty            1                 0
 --
 -- Invariant: no grant has a CAPACITY below Sem.capacity.
 -- Invariant: Sem.higher_capacities is the size of Keys.capacities.
--- Invariant: Sem.other_grants is how many of Sem.grant_count have no CAPACITY, or a higher one.
+-- Invariant: Sem.other_grants is the number of grants that have no CAPACITY, or one above Sem.capacity.
 -- Invariant: Sem.latest_capacity is the CAPACITY of the latest grant that had one, or 0 if that is Sem.capacity.
--- Invariant: all three are 0 if an operator has set the capacity.
+-- Invariant: higher_capacities, other_grants and latest_capacity are 0 if an operator has set the capacity.
 
 local Capacity = {}
 
--- CHANGE_WORK is the cost of the commands that change Keys.capacities.
+-- CHANGE_WORK is how much one change of Keys.capacities counts toward the call's work limit (work.lua).
 local CHANGE_WORK = 8
 
--- count_higher adds count grants to a CAPACITY in Keys.capacities, and returns how many it had before.
+-- count_higher adds count, which may be negative, to the number of grants that Keys.capacities has for a CAPACITY. It
+-- returns the previous number.
 local function count_higher(requested, count)
   local before = 0
   local member = redis.call('ZRANGEBYSCORE', Keys.capacities, requested, requested)[1]
@@ -50,7 +62,7 @@ local function change(requested)
   if lowest_grants() > 0 then
     count_higher(Sem.capacity, lowest_grants())
   end
-  local grants = count_higher(requested, -Util.FOREVER) -- takes them all out
+  local grants = count_higher(requested, -Util.FOREVER) -- removes this CAPACITY from Keys.capacities
   Sem.other_grants = Sem.grant_count - grants
 
   local latest = Sem.latest_capacity > 0 and Sem.latest_capacity or Sem.capacity
@@ -64,7 +76,8 @@ function Capacity.of(request)
   return Sem.from_clients == 1 and request.capacity or 0
 end
 
--- is_open reports whether a request may bring a CAPACITY above Sem.capacity, because no grant has one.
+-- is_open reports whether the next grant may raise Sem.capacity. That is so if no operator has set the capacity, and no
+-- current grant has a CAPACITY.
 function Capacity.is_open()
   return Sem.from_clients == 1 and Sem.grant_count == Sem.other_grants and Sem.higher_capacities == 0
 end
@@ -80,8 +93,8 @@ function Capacity.limit(requested)
   return Sem.capacity
 end
 
--- prepare makes the result of Capacity.limit the capacity, for a grant. It returns false if the work limit does not
--- allow that. If no grant follows, Capacity.settle undoes it.
+-- prepare sets Sem.capacity to limit, a result of Capacity.limit, just before a grant. It returns false if the call's
+-- work limit does not allow the change. If no grant follows, Capacity.settle undoes the change.
 function Capacity.prepare(limit)
   if limit == Sem.capacity then
     return true
@@ -94,7 +107,8 @@ function Capacity.prepare(limit)
   return true
 end
 
--- count accounts for count grants with this CAPACITY, before Sem.grant_count does. A negative count subtracts them.
+-- count records that count grants with this CAPACITY were added, or removed if count is negative. Call it before
+-- updating Sem.grant_count.
 function Capacity.count(requested, count)
   if requested == Sem.capacity or Sem.from_clients == 0 then
     return
@@ -120,8 +134,9 @@ function Capacity.is_mixed()
   return Sem.higher_capacities > 0 or Sem.latest_capacity > 0
 end
 
--- settle moves on to the next CAPACITY if the last grant with Sem.capacity has ended. That can add many free permits, so
--- it may be left to a later call. Until then, the lower capacity stays in force.
+-- settle updates Sem.capacity once no grant has that CAPACITY any more. The new value is the lowest CAPACITY among the
+-- remaining grants, or else Sem.latest_capacity. If adding the free permits would exceed the work limit, a later call
+-- makes the change. Until then, the lower capacity stays in force.
 function Capacity.settle()
   if not Capacity.is_mixed() or lowest_grants() > 0 then
     return
@@ -134,14 +149,14 @@ function Capacity.settle()
   Capacity.prepare(requested)
 end
 
--- forget_grants drops the counts.
+-- forget_grants resets the counts of the grants whose CAPACITY differs from Sem.capacity.
 function Capacity.forget_grants()
   Keys.write('UNLINK', Keys.capacities)
   Sem.higher_capacities = 0
   Sem.other_grants = 0
 end
 
--- set sets an operator's capacity.
+-- set sets the capacity for an operator. From then on, the CAPACITY of requests is ignored.
 function Capacity.set(capacity)
   if Sem.from_clients == 1 then
     Capacity.forget_grants()

@@ -187,8 +187,8 @@ end
 -- resolve_stale makes Keys.holders and Keys.grants agree on a stale grant. It returns the grant that the member has
 -- afterwards, or nil.
 function Grants.resolve_stale(grant)
-  -- A recovery waits for this lease too, if its client may still be working. An expired grant is never put back: a raw
-  -- client may have returned its permit already, and the expiry would free it again.
+  -- During a recovery, put a live grant back into Keys.holders, so that the recovery waits for its lease. Never put an
+  -- expired grant back: a raw client may have freed its permit already, and the expiry would free the permit again.
   local may_be_working = not grant.raw_score and grant.score >= Call.now
   if Sem.recovery_ends_at > 0 and may_be_working then
     grant.stale = nil
@@ -200,7 +200,7 @@ function Grants.resolve_stale(grant)
     return nil -- the record stays, in case a recovery follows
   end
 
-  -- Otherwise it has expired, or a raw client has released the member, or has taken it over by changing its score.
+  -- The grant has expired, or a raw client has released the member or has taken it over by changing its score.
   Grants.remove(grant)
   if grant.raw_score then
     return Holders.make_raw(grant.member, grant.raw_score)

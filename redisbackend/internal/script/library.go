@@ -74,8 +74,8 @@ func readSource(file string) []byte {
 // CheckACL returns a command whose reply is nil if the user can run every command that the library needs. Otherwise
 // the reply is a string that names one that is missing.
 //
-// Outside a Redis Cluster, it names the keys of a real call, because a sharded Redis behind one address may refuse them.
-// On a Cluster it names none, because every master gets the same command.
+// Outside a Redis Cluster, the command declares the keys of a real call. That detects a sharded Redis behind one
+// address, which may refuse those keys. On a Cluster, the command declares no keys, because it is sent to every master.
 func (l *Library) CheckACL(layout *Layout) []any {
 	var keys []any
 	if !layout.cluster {

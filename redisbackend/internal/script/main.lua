@@ -99,7 +99,8 @@ end
 
 -- run_operations executes operations until one is deferred. The server sends that one and the rest again.
 local function run_operations()
-  -- If check_holders in recovery.lua has left its decision to the next call, any operation could get a wrong answer.
+  -- Defer all operations if check_holders in recovery.lua needs another call to decide whether Keys.holders is lost.
+  -- Until then, any operation could get a wrong answer.
   if Recovery.is_suspected() and Work.behind then
     return
   end
@@ -286,8 +287,9 @@ local function execute_once(arguments, out_of_memory)
   if last_reply then
     last_number, last_at = Reply.origin(last_reply)
     if last_number == Call.number then
-      -- The first attempt may have used another connection, so the server's WAIT covers it only after a new write.
-      -- The pipeline's INCRBY is not enough, because a full Redis refuses that command.
+      -- Store the reply again, so that the server's WAIT also covers the first attempt. WAIT covers only what precedes
+      -- its own connection's last write, and the first attempt may have used another connection. The pipeline's INCRBY
+      -- is not enough, because a Redis that is out of memory refuses that command.
       redis.call('SET', Keys.reply, last_reply, 'KEEPTTL')
       return last_reply .. cmsgpack.pack(Call.since(last_at))
     end

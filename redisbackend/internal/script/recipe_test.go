@@ -69,7 +69,7 @@ func (f *fleet) run(cleanUp func(*fleet)) {
 			cleanUp(f)
 		default:
 			f.execute(Maintain{})
-			if f.popped == 0 { // the reconciler waits for that
+			if f.popped == 0 { // the real reconciler also waits until no raw client is between BRPOP and ZADD
 				f.execute(semaphore.Reconcile{})
 			}
 		}

@@ -1,6 +1,6 @@
--- recovery.lua has the one rule for the loss of Keys.holders, grants, slots, capacities or meta: fail closed, say so,
--- and start clean when the leases of that moment have ended. Without one of these keys, a new grant could exceed the
--- capacity or a holder's CAPACITY, or get a slot that is in use.
+-- recovery.lua handles the loss of Keys.holders, grants, slots, capacities or meta, as by an eviction or a DEL. Without
+-- one of these keys, a new grant could exceed the capacity or a holder's CAPACITY, or get a slot that is in use. So the
+-- semaphore stops granting, reports the loss, and resumes when all leases from before the loss have ended.
 --
 -- During a call, a semaphore is in one of three states:
 --
@@ -11,26 +11,33 @@
 --
 -- A suspicion is not stored. The next call starts in the state open, and check_holders decides again.
 --
--- A recovery does not ask which key was lost. It drops the totals, the slots and the capacities, and treats every
--- holder as a raw one, which has none of those. Its first step is a sweep (repair.lua), after which Keys.holders shows
--- every lease that it or Keys.grants knew of. Nothing is granted or renewed until the last of them is gone.
+-- A recovery is the same whichever key was lost:
 --
--- Invariant: Sem.recovery_ends_at is 0 outside a recovery. In one, it is Util.FOREVER until the sweep has ended, and
--- then the highest score among those leases.
--- Invariant: a recovery ends only when Keys.grants is empty, so that the totals of 0 are right.
+--   1. Drop the totals in Sem, the slots and the CAPACITY counts. Every holder now counts as a raw client's holder,
+--      which needs none of that data.
+--   2. Sweep (repair.lua): scan the records in Keys.grants, and add any missing live grant to Keys.holders.
+--   3. Grant and renew nothing until all leases that are then in Keys.holders have ended.
+--
+-- For example, the lease of holder A ends in 30 s, that of B in 60 s, and an operator deletes Keys.holders. The next
+-- acquire suspects the loss, and gets no permit. Then A tries to renew, which starts the recovery and fails. The sweep
+-- puts A and B back. Grants resume after 60 s, or after 30 s if B has released its permit by then.
+--
+-- Invariant: Sem.recovery_ends_at is 0 outside a recovery. During a recovery, it is Util.FOREVER until the sweep has
+-- ended, and then the time at which the last lease of step 3 ends.
+-- Invariant: a recovery ends only when Keys.grants is empty, because step 1 has set the totals to 0.
 
 local Recovery = {}
 
--- SAMPLE_SIZE is how many records are looked up to tell whether Keys.holders has any of them.
+-- SAMPLE_SIZE is the number of random grants that check_holders looks up in Keys.holders.
 local SAMPLE_SIZE = '16'
 
 -- NEEDS_HOLDERS has the operations that cannot run while it is unclear who holds the permits.
 local NEEDS_HOLDERS = {release = true, renew = true, resize = true, reconcile = true, delete = true}
 
--- sample_ends_at is the highest score in the last sample of check_holders.
+-- sample_ends_at is the time at which the last grant in the latest sample of check_holders ends.
 local sample_ends_at
 
--- last_score returns the highest score in Keys.holders up to a limit, or 0.
+-- last_score returns the highest score in Keys.holders up to a limit, or 0. A score is the time at which a grant ends.
 local function last_score(limit)
   local last = redis.call('ZRANGE', Keys.holders, limit, '(0', 'BYSCORE', 'REV', 'LIMIT', '0', '1', 'WITHSCORES')
   return tonumber(last[2]) or 0
@@ -41,7 +48,7 @@ function Recovery.is_suspected()
   return Permits.closed and Sem.recovery_ends_at == 0
 end
 
--- remaining_ms returns the time until grants resume, as clients see it, or 0 if they have not stopped.
+-- remaining_ms returns the time until grants resume, for SEM.INFO and the server's log. It is 0 in the state open.
 function Recovery.remaining_ms()
   if not Permits.closed then
     return 0
@@ -66,12 +73,13 @@ function Recovery.start()
   Permits.closed = true
   Repair.restart_sweep()
 
-  -- The cache has grants that count as raw holders now.
+  -- Reload the cache of holders.lua, because the grants in it must now be read as raw holders.
   Holders.reset()
   Holders.prefetch(Call.members)
 end
 
--- continue shortens the recovery if holders have left, and ends it after the last one.
+-- continue works on the sweep until that is finished. From then on, it moves Sem.recovery_ends_at to the end of the
+-- last remaining lease, and ends the recovery if no lease remains.
 function Recovery.continue()
   local is_new = Sem.sweep_from > 0
   if is_new then
@@ -104,7 +112,8 @@ local function call_needs_holders()
   return false
 end
 
--- check_holders starts a recovery if Keys.holders has none of the grants, given that their permits are not free either.
+-- check_holders decides whether Keys.holders is lost. Recovery.detect calls it if the granted permits seem to be
+-- neither held nor free. The key counts as intact if it has any grant from a random sample of Keys.grants.
 local function check_holders()
   local sample = redis.call('HRANDFIELD', Keys.grants, SAMPLE_SIZE, 'WITHVALUES')
   sample_ends_at = 0
@@ -121,14 +130,16 @@ local function check_holders()
   local sample_is_complete = #sample == 2 * Sem.grant_count
   local grants_fit_capacity = Sem.granted_permits <= Sem.capacity
 
-  -- A raw client that returns the permits of expired holders leaves their records. Those protect nobody, so a sweep drops them.
+  -- All grants have expired, so no holder needs a recovery. A raw client that frees the permits of expired holders
+  -- leaves such records behind in Keys.grants. Let a sweep drop them.
   if sample_is_expired and sample_is_complete then
     Repair.restart_sweep()
     return
   end
 
-  -- The sample may have missed a live grant. So grant nothing, drop only expired records, and let the next call decide.
-  -- That is not safe after a shrink, where Recovery.detect could no longer see a loss without those records.
+  -- The sampled grants have expired, but another grant may be live. So grant nothing, drop only expired records, and
+  -- let the next call decide. That is not safe if the capacity was lowered below Sem.granted_permits: dropping records
+  -- lowers that total, and Recovery.detect could then miss a real loss.
   if sample_is_expired and grants_fit_capacity then
     Permits.closed = true
     Work.start_phase(Work.FOR_UPKEEP)
@@ -137,21 +148,24 @@ local function check_holders()
     return
   end
 
-  -- For a moment, raw clients can leave the very same keys: one has released our last grant, and another has popped that
-  -- permit and is about to add itself. So a call that can leave the question open only grants nothing. After a real loss,
-  -- a holder soon renews, or the reconciler finds that the permits stay missing.
+  -- A live grant is missing from Keys.holders, but raw clients can cause that too. For example, one raw client has
+  -- released our only grant. Another has popped that permit from the List, and has not sent its ZADD yet.
+  --
+  -- So if no operation needs the holders, refuse grants, but start no recovery yet. After a real loss, the recovery
+  -- starts when a holder renews, or when the reconciler finds that the permits stay missing.
   if sample_has_live_grant and not call_needs_holders() then
     Permits.closed = true
-    Repair.restart_sweep() -- it runs once the permits have turned up
+    Repair.restart_sweep() -- the sweep runs in a later call, once the loss is no longer suspected
     return
   end
   Recovery.start()
 end
 
--- detect starts a recovery if the sizes of the keys show a loss. The semaphore must have grants, and the call no pending
--- writes. Lifecycle.create detects the loss of Keys.meta.
+-- detect starts a recovery if the sizes of the keys show a loss. The semaphore must have grants, and the call must have
+-- no pending writes. Lifecycle.create detects the loss of Keys.meta.
 function Recovery.detect()
-  -- A release does no harm after the loss of a private key, unless it passes its permit to a waiter.
+  -- Skip these checks if the call only releases, and no waiter could get the freed permits. Such a call grants nothing,
+  -- so it is safe even if one of the three keys is lost.
   local is_harmless = Call.only_releases and Sem.is_plain
   if not is_harmless then
     local sizes_differ = redis.call('HLEN', Keys.grants) ~= Sem.grant_count
@@ -163,8 +177,11 @@ function Recovery.detect()
     end
   end
 
-  -- The size of Keys.holders proves nothing, because raw clients change it. But they move permits between that key and
-  -- the List, whereas a loss takes all granted permits away. After a shrink, those can be more than the capacity.
+  -- Keys.holders has no expected size, because raw clients add and remove members. But raw clients only move permits
+  -- between that key and the List of free permits, whereas a loss makes all granted permits vanish. For example, with
+  -- capacity 5 and 2 permits granted, the two keys normally have 5 permits, and at most 3 after a loss.
+  --
+  -- The second condition is for a capacity that was lowered below the number of granted permits.
   local found = Permits.held + Permits.free
   local granted = Sem.granted_permits
   if found + granted <= Sem.capacity or (granted > Sem.capacity and found < granted) then

@@ -114,7 +114,7 @@ func TestReapedGrantsStartNoRecovery(t *testing.T) {
 	}
 }
 
-// Putting it back would free its permit a second time.
+// Putting the expired grant back into the holders would free its permit a second time.
 func TestRecoveryDropsAReapedGrant(t *testing.T) {
 	a := newFixture(t).server("a")
 	a.want("x@0", withCapacity("x", 1))

@@ -128,7 +128,7 @@ fill(values, TRANSIENT, 0)
 local IS_TRANSIENT = {}
 fill(IS_TRANSIENT, TRANSIENT, true)
 
--- TOMBSTONE_TTL_MS is short, because an application that locks a new name for each order leaves a tombstone for each.
+-- TOMBSTONE_TTL_MS is short, because an application that uses each semaphore name only once leaves many tombstones.
 Sem.TOMBSTONE_TTL_MS = 3600 * 1000
 
 -- STATE_FIELD ends in the number of the format. Increase it when a private key changes incompatibly, which includes a
@@ -272,7 +272,7 @@ local function store_tombstone(state)
   -- the tombstone gets none if MINTOKEN has put the tokens ahead.
   local tokens_are_ahead = Sem.tokens_raised == 1 and Sem.last_token > Call.now_us
   if not tokens_are_ahead then
-    -- If the clock has gone back, the tombstone must last until it has passed the tokens again.
+    -- If the clock has gone back, the tombstone must last until the clock has passed the last fencing token again.
     local lead_ms = math.ceil(math.max(0, Sem.last_token - Call.now_us) / 1000)
     Keys.write('PEXPIRE', Keys.meta, lead_ms + Sem.TOMBSTONE_TTL_MS)
   end
