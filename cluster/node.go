@@ -286,8 +286,9 @@ func (n *Node) Ready() error {
 	return nil
 }
 
-// InSync is like Ready, but also fails until the quorum can rely on this node, so that another one may be stopped. A node
-// that is ready but not in sync still serves requests, through the leader. See [membership.Manager.InSync].
+// InSync is like Ready, but also fails until this node votes and has caught up. Only then is it safe to stop another
+// node. A node that is ready but not in sync still serves requests, through the leader. See
+// [membership.Manager.InSync].
 func (n *Node) InSync() error {
 	if err := n.Ready(); err != nil {
 		return err

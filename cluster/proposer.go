@@ -18,8 +18,9 @@ import (
 const (
 	// A tick is an entry without requests. It advances the state machine's clock, so that leases and waits expire.
 	//
-	// The leader ticks even if nothing is due. After a restart, the clock continues from the last entry, so the time since
-	// that entry is added to every lease and pause, and refills no budget. Regular ticks keep that time short.
+	// The leader ticks even if nothing is due. After a restart, the clock continues from the last entry, so the time
+	// since that entry is lost: leases and pauses end that much later, and budgets miss that much refill. Regular ticks
+	// keep the lost time short.
 	minTickInterval  = 5 * time.Millisecond
 	maxTickInterval  = time.Second // while a lease, a wait or a quarantine can end
 	idleTickInterval = time.Minute // otherwise, so that the disks can rest
@@ -248,7 +249,7 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 	}()
 }
 
-// untilTick returns how long to sleep before checking for a tick again, which is 0 or less if one is due.
+// untilTick returns how long to sleep before checking for a tick again. The result is 0 or less if a tick is due.
 func (p *proposer) untilTick(lead *leadership) time.Duration {
 	_, inFlight := p.batcher.Load()
 	if inFlight > 0 {
@@ -275,5 +276,6 @@ func (p *proposer) untilTick(lead *leadership) time.Duration {
 		untilDeadline := lead.clock.until(state.nextDeadline, now)
 		next = min(next, max(untilDeadline, earliest))
 	}
-	return min(next, maxTickInterval) // nothing wakes the proposer when the last member is upgraded
+	// Wake up regularly to check the version, because the upgrade of the last member does not wake the proposer.
+	return min(next, maxTickInterval)
 }

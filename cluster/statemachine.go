@@ -46,7 +46,7 @@ type stateMachine struct {
 	incomplete bool         // entries were skipped because the node closed before they were fsynced
 
 	tokensAhead       bool // the tokens were far ahead of the clock after the last entry
-	warnedOfShortIdle bool // once is enough: a state that stays about half full would repeat the warning all day
+	warnedOfShortIdle bool // warn only once, or a state that hovers around half of its limit would flood the log
 
 	view       atomic.Pointer[stateView] // never nil
 	logBytes   atomic.Int64              // applied since the last snapshot

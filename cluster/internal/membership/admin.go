@@ -27,7 +27,7 @@ func (m *Manager) Add(ctx context.Context, address string) (string, error) {
 // Remove removes the member with the given ID or unambiguous label, and reports whether it existed. It
 // rejects a removal that would leave no reachable quorum. A leader transfers leadership before it is removed.
 func (m *Manager) Remove(ctx context.Context, name string) (bool, error) {
-	idBefore, _ := m.changer.lookup(name) // the leader reports an ambiguous name
+	idBefore, _ := m.changer.lookup(name) // ignore the error: if the name is ambiguous, the leader says so
 	id, err := m.admin(ctx, request{Op: opRemove, Target: name})
 	if err != nil {
 		return false, err

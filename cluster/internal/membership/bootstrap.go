@@ -25,6 +25,17 @@ const maxSeenPeers = 64
 //   - If there are BootstrapExpect empty nodes, the one with the lowest ID founds a cluster (form.go).
 //
 // The rounds end when the node has Raft state.
+//
+// For example, three empty nodes with the IDs A, B and C start with BootstrapExpect 3:
+//
+//  1. Node A finds only B, so both wait.
+//  2. In a later round, A also finds C. Node A has the lowest ID, so it is the founder.
+//  3. Node A picks a new cluster ID, and reserves itself, B and C for that ID. Each node stores the ID on disk.
+//  4. Node A bootstraps Raft with three voters. Raft's own messages then give B and C their state.
+//
+// If C crashes before it is reserved, A releases its own reservation. Node B sees that in a later probe, and releases
+// its reservation too. The next attempt has a new cluster ID. A fourth node that starts after step 4 finds the
+// cluster, and joins it.
 type bootstrapper struct {
 	self   *localNode
 	client client
@@ -33,7 +44,7 @@ type bootstrapper struct {
 	// Used only by step.
 	gossip      []string         // addresses that other empty nodes reported in the previous round
 	reservation reservationWatch // decides when to give up a reservation
-	listened    time.Duration    // for how long no cluster has called; see checkNoClusterCalls
+	listened    time.Duration    // time spent listening without a memberCall; see checkNoClusterCalls
 	lastListen  time.Time        // when listened was last raised
 
 	memberCall atomic.Pointer[memberCall] // the latest one, or nil; written by recordConnection
@@ -174,8 +185,8 @@ func (b *bootstrapper) join(ctx context.Context, cluster string, nodes []probeRe
 		return nil
 	}
 
-	// Most rejections pass. For example, the leader cannot resolve the name of a new pod for the first few seconds. If one
-	// lasts, the server logs an error, because status keeps the node from becoming ready.
+	// Only warn, because most rejections are transient. For example, the leader cannot resolve the name of a new pod for
+	// the first few seconds. If the rejections go on, the node stays not ready, and the server logs that as an error.
 	b.self.logLimited(slog.LevelWarn, "cannot join yet; retrying", "cluster", cluster, "error", err)
 	b.self.release(cluster)
 	return fmt.Errorf("%w: %w", errJoinRejected, err)
@@ -216,14 +227,14 @@ func (b *bootstrapper) status() error {
 // response to the probe includes them, so that empty nodes learn of each other.
 func (b *bootstrapper) recordCaller(from transport.Peer) []string {
 	earlier := b.seenPeers()
-	if from.Cluster == "" { // about any other caller, the next round decides; see mayJoinClusterOf
+	if from.Cluster == "" { // a caller with a cluster ID must first pass mayJoinClusterOf, in the next round
 		b.sawPeer(from.Address)
 	}
 	return earlier
 }
 
-// recordConnection records a request or a connection of any purpose, if it is a memberCall. Probes alone would not do:
-// followers send none for as long as they take this node for their leader.
+// recordConnection records a memberCall if this node is empty and the peer has a cluster ID. Every connection and
+// request counts, not only probes: a follower that still takes this address for its leader's may send no probes.
 func (b *bootstrapper) recordConnection(from transport.Peer) {
 	if b.self.hasState() || from.Cluster == "" || from.Node == b.self.id {
 		return

@@ -26,9 +26,10 @@ const (
 	maxReplicationTime = transport.RaftTimeout
 )
 
-// listenTime is the longest time between two calls from a running cluster to the address of a member. The leader polls
-// its members, and each follower calls its leader, or all members if it has none. They do so in every round of
-// background work, without a back-off. A round takes probeTimeout at most, and the pause after it 1.5 seconds.
+// listenTime is how long a node must listen to be sure of a call from a running cluster that lists the node's
+// address. In every round of background work, without a back-off, the leader polls all members. Each follower calls
+// its leader, or all members if it has no leader. A call takes at most probeTimeout, and the pause between rounds
+// at most 1.5 seconds.
 const listenTime = 3 * time.Second
 
 // IdentityStore holds the node's identity. Update must be durable when it returns.

@@ -31,7 +31,8 @@ func (m *Manager) Admit(purpose transport.Purpose, peer transport.Peer) error {
 		return transport.NotYet(errStarting)
 	}
 
-	// A node that has lost its disk is dialed as the old member until it has joined.
+	// errNoCluster is expected on a node that has lost its disk. Until that node has joined again, the cluster keeps
+	// dialing its address to reach the old member.
 	err := m.self.pin(peer.Cluster)
 	if errors.Is(err, errNoCluster) {
 		return transport.NotYet(err)

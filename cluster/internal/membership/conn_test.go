@@ -90,7 +90,9 @@ func (s *sim) returnBehind(entries int, byteDelay time.Duration) []*node {
 		last = n[0].raft.Apply(fmt.Appendf(nil, "%100d", i), 0)
 	}
 	s.must(last.Error())
-	settle() // after an outage of no length, Raft can send the entries through its pipeline, whose requests are not filled
+	// Let the outage last a while. Otherwise Raft can send the entries through its pipeline, which bypasses
+	// transport.AddCommitted.
+	settle()
 
 	s.net.raftDelay.Store(int64(60 * time.Millisecond))
 	s.net.byteDelay.Store(int64(byteDelay))

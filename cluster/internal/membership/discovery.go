@@ -38,7 +38,7 @@ func (c client) discover(ctx context.Context, extra ...string) []probeResult {
 		}
 	}
 
-	// Until the configuration has this node, the founder may be the only member that it knows.
+	// Until the Raft configuration lists this node, the founder may be the only member that this node knows of.
 	founder := c.self.Identity.Get().Founder
 	if founder != nil && !c.self.listedAtOwnAddress() {
 		addresses = append(addresses, founder.Address)
@@ -102,8 +102,9 @@ func (c client) probeOther(ctx context.Context, address string) (nodeInfo, bool)
 // keeps running only if its Raft configuration lists it at its current address. The two processes do not coordinate,
 // so it can happen that both stop.
 //
-// The address proves nothing for an only voter, which elects itself and then lists itself wherever it runs. So it also
-// stops unless the other process is still starting. That one makes the same check, and stops itself.
+// That rule is not enough if this node is the cluster's only voter, because each copy elects itself and then lists its
+// own address. So if both processes run Raft, the younger one stops; see awaitYoungerCopy. If the other process is
+// still starting, this node keeps running. The other process makes the same check, and stops itself.
 func (c client) duplicateFound(address string, other nodeInfo) {
 	c.self.logLimited(slog.LevelError, "another process runs on a copy of this node's data directory", "address", address)
 
@@ -119,8 +120,9 @@ func (c client) duplicateFound(address string, other nodeInfo) {
 	}
 }
 
-// awaitYoungerCopy gives a younger process time to stop first, because the older one probably has the holders. It does
-// not block. If the younger process still runs after listenTime, it evidently cannot find this one, so this one stops.
+// awaitYoungerCopy gives a younger copy of this node time to stop itself, because the clients that hold permits
+// probably use this older process. It does not block, but schedules another check. If the copy still runs after
+// listenTime, the copy evidently cannot find this process, so this process stops instead.
 func (c client) awaitYoungerCopy(other nodeInfo) {
 	firstFound, _ := c.self.youngerCopies.LoadOrStore(other.Process, time.Now())
 	if time.Since(firstFound.(time.Time)) > listenTime {

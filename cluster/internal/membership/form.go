@@ -62,8 +62,10 @@ func (b *bootstrapper) reportMissingNodes(found int) error {
 
 // checkNoClusterCalls returns an error until this node has listened for listenTime, and no cluster has called it.
 //
-// A node that forms a cluster alone needs nobody's consent. But it may be empty because it has lost its disk, and the
-// cluster that it once formed may have grown. It would then grant the same permits as that cluster.
+// With BootstrapExpect 1, a node forms a cluster without asking any other node. That is dangerous after the loss
+// of a disk. For example, node A forms a cluster alone, B and C join, and A restarts with an empty disk. If A
+// formed a second cluster, both clusters would grant the same permits. But B and C keep calling the address of A,
+// so A notices them.
 func (b *bootstrapper) checkNoClusterCalls() error {
 	// Usually the next round finds the caller's cluster and joins it. The error lasts if this node cannot reach the
 	// caller, or may not join; see mayJoinClusterOf.
@@ -74,7 +76,8 @@ func (b *bootstrapper) checkNoClusterCalls() error {
 		return err
 	}
 
-	// A process that is paused hears no calls, so a round counts at most as long as its usual pause.
+	// A frozen process receives no calls, so that time must not count as listening. Therefore add no more than the longest
+	// regular pause between two rounds.
 	if !b.lastListen.IsZero() {
 		b.listened += min(time.Since(b.lastListen), b.self.interval()/2)
 	}

@@ -90,9 +90,9 @@ func inconclusive(err error) bool {
 		errors.Is(err, syscall.EPIPE)
 }
 
-// sweep forgets former members, and ends the outage of each member that the member list has heard from since. This
-// matters after the node has lost its leadership: a follower sends no Raft RPCs, so observe would never see the
-// member recover.
+// sweep forgets former members. It also ends the outage of each member that has answered a poll well after its last
+// failed RPC. This matters after this node has lost its leadership: a follower sends no Raft RPCs, so observe would
+// never see the member recover.
 func (h *peerHealth) sweep() {
 	var recovered []record
 	h.mu.Lock()
@@ -114,7 +114,7 @@ func (h *peerHealth) sweep() {
 	}
 }
 
-// absences has the members that this node has found unreachable as the leader, by ID.
+// absences has the members that this node found unreachable while it was the leader, by ID.
 type absences map[string]*absence
 
 type absence struct {
@@ -122,8 +122,9 @@ type absence struct {
 	log *slog.Logger // names the member, even after its removal
 }
 
-// check logs an error for each member that stays unreachable, and the end of that. Only the leader starts counting, so
-// that the cluster logs one error. Without a leader, all nodes report that they are not ready.
+// check logs an error for each member that stays unreachable for absencePatience, and logs again when the member is
+// back or removed. Only the leader logs the error, so that the other nodes do not repeat it. If there is no leader, all
+// nodes report that they are not ready instead.
 func (a absences) check(h *peerHealth) {
 	unreachable := func(id string) bool { return h.self.isMember(id) && h.list.get(id).unreachable() }
 	for id, member := range a {

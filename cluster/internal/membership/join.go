@@ -82,7 +82,7 @@ func (c *changer) checkJoiner(ctx context.Context, id, address string) (joiner, 
 	}
 
 	if string(listed.Address) != address {
-		// The member has moved, unless it still runs at its old address and this one is a copy.
+		// The member has a new address. If it also still answers at the old address, the joining process is a copy.
 		old, err := c.client.probe(ctx, string(listed.Address))
 		if err == nil && old.ID == info.ID && old.Process != info.Process {
 			return joiner{}, errDuplicate

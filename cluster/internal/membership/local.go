@@ -32,7 +32,7 @@ type localNode struct {
 
 	// For other processes with this node's ID; see client.duplicateFound.
 	copySuspected atomic.Bool // the reconciler's next round must run discovery
-	youngerCopies sync.Map    // nodeInfo.Process to the time.Time at which that process was first found running
+	youngerCopies sync.Map    // maps a nodeInfo.Process to the time.Time at which that process was first found running
 
 	// A node is pinned once it has accepted a connection from its cluster; see pin.
 	pinMu  sync.Mutex  // serializes pin and release

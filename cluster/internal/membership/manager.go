@@ -37,7 +37,7 @@ func New(cfg Config) *Manager {
 	self := newLocalNode(cfg)
 	client := client{self: self}
 	list := &memberList{self: self, client: client, records: make(map[string]record), polled: time.Now()}
-	list.synced.Store(self.standalone()) // there is nobody to ask
+	list.synced.Store(self.standalone()) // a standalone node has no member list to fetch
 	m := &Manager{
 		self:         self,
 		client:       client,
@@ -111,8 +111,8 @@ func (m *Manager) Close() {
 func (m *Manager) reconcileLoop() {
 	r := &reconciler{self: m.self, client: m.client, list: m.list, changer: m.changer}
 
-	// A member that is not at its configured address has either moved, or runs on a copy of another node's data
-	// directory. Look for the original before allowing Raft connections. If discover finds it, it stops this node.
+	// A member that is not at its configured address has either moved, or runs on a copy of another node's data directory.
+	// Look for the original before allowing Raft connections. If the original answers, discover stops this node.
 	if m.self.hasState() && !m.self.listedAtOwnAddress() {
 		m.client.discover(m.ctx)
 	}

@@ -134,7 +134,8 @@ func TestCopyStopsNoClusterOfSeveralVoters(t *testing.T) {
 	})
 }
 
-// Each of the two is listed at its own address. This is what a supervisor meets when it restarts a copy that has stopped.
+// The original and the copy are each listed at their own address. That happens when a supervisor, such as systemd,
+// restarts a copy that has stopped itself.
 func TestOnlyVoterDoesNotStartBesideARunningCopy(t *testing.T) {
 	simulate(t, func(s *sim) {
 		a := s.newCluster(1)[0]

@@ -14,7 +14,7 @@ import (
 const memberFileName = "members.json"
 
 // memberFile keeps the members' metadata across restarts, so that a dead member can still be listed,
-// removed and replaced by its label. The file is a cache; the node starts without it.
+// removed and replaced by its label. The file is only a cache, so the node can start without it.
 type memberFile struct {
 	path  string
 	saved []metadata // the file's content

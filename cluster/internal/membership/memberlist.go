@@ -22,7 +22,7 @@ type memberList struct {
 	commits []commitSample    // one from each recent refresh, oldest first
 }
 
-// commitSample says how far the leader had got at some time.
+// commitSample records a log index that the leader had committed, and when. Manager.InSync uses the samples.
 type commitSample struct {
 	index uint64 // the leader's nodeInfo.Applied
 	at    time.Time
@@ -33,10 +33,10 @@ func (s commitSample) outdated() bool { return time.Since(s.at) > maxLag }
 // record is what this node knows about a member.
 type record struct {
 	nodeInfo // zero if unknown; only the metadata if loaded from disk
-	// updated is the time of the last contact. Until there is one, it is when the record was created.
+	// updated is the time of the last contact. Before the first contact, it is the time when the record was created.
 	updated time.Time
-	// missed is set if the member has not answered a poll since then. The age of a record alone proves nothing, because
-	// this node may not have asked, for example while its process was frozen.
+	// missed is set if the member has failed to answer a poll since the last contact. An old record alone does not show
+	// that the member is down. This node may not have polled, for example because its process was frozen.
 	missed bool
 	moved  move // zero unless the member was found at another address than the configured one
 }
@@ -60,7 +60,7 @@ func (r record) role() string {
 	return r.Role
 }
 
-// unreachable reports whether the member was asked in vain, and has not answered for unreachableAfter.
+// unreachable reports whether the member has missed a poll, and has not answered for unreachableAfter.
 func (r record) unreachable() bool { return r.missed && time.Since(r.updated) >= unreachableAfter }
 
 // reachable reports whether the member is known to run.
@@ -76,8 +76,8 @@ func (l *memberList) get(id string) record {
 	return l.records[id]
 }
 
-// lag returns how far a member was behind in the leader's last poll, or nil. Unlike get, it uses the leader's word for
-// this node too.
+// lag returns how many entries a member was behind in the leader's last poll, or nil if that is unknown. Only the
+// leader measures the lag. So unlike get, lag reads the cached record even for this node.
 func (l *memberList) lag(id string) *int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -247,7 +247,8 @@ func (l *memberList) pollWith(ctx context.Context, c client) (map[string]nodeInf
 	return live, nil
 }
 
-// pollIfDue polls the members, unless that was just done. A node without a list refreshes it many times a second.
+// pollIfDue polls the members, unless a poll has just ended. The limit is needed because refresh runs many times a
+// second until the list is synced.
 func (l *memberList) pollIfDue(ctx context.Context) {
 	l.mu.Lock()
 	due := time.Since(l.polled) >= l.self.interval()/2 // the shortest pause of sleepJittered
@@ -258,14 +259,14 @@ func (l *memberList) pollIfDue(ctx context.Context) {
 	}
 }
 
-// refresh polls the members on the leader, and copies the leader's list on a follower. A node that gets no list asks the
-// members itself, so that it can tell missing nodes from a leader that does not work.
+// refresh updates the list. The leader polls the members, and a follower copies the leader's list. If a follower cannot
+// get that list, it polls the members itself. It can then tell whether nodes are down, or only the leader is failing.
 func (l *memberList) refresh(ctx context.Context) {
 	l.prune()
 
 	var err error
 	if l.self.leading() {
-		l.recordCommit(l.self.raft.AppliedIndex(), time.Now()) // so that this node is in sync when it steps down
+		l.recordCommit(l.self.raft.AppliedIndex(), time.Now()) // so that InSync has a sample if this node steps down
 		_, err = l.pollWith(ctx, l.refreshClient())
 	} else {
 		err = l.copyFromLeader(ctx)

@@ -9,8 +9,8 @@ import (
 // Roles of a [Member], in addition to Raft's "follower" and "candidate".
 const (
 	RoleLeader      = "leader"
-	RoleUnreachable = "unreachable" // it was asked, and has not answered for three seconds
-	RoleUnknown     = "unknown"     // it is starting, or it is too early to call it unreachable
+	RoleUnreachable = "unreachable" // the member has missed a poll, and has not answered for three seconds
+	RoleUnknown     = "unknown"     // the member is starting, or it is too early to call it unreachable
 
 	roleStarting = "starting" // answers probes, but does not take part in Raft yet
 )
@@ -28,9 +28,10 @@ type WriteStatus struct {
 	DiskFailing bool          `json:"disk_failing,omitempty"` // see storage.Store.Health
 	DiskLatency time.Duration `json:"disk_latency,omitempty"` // see storage.Store.Latency
 	// ApplyLatency is like DiskLatency, for applying an entry. nodeInfo.Applied does not show a slow state machine,
-	// because Raft counts an entry as soon as it has queued it.
+	// because Raft counts an entry as applied as soon as the entry is queued for the state machine.
 	ApplyLatency time.Duration `json:"apply_latency,omitempty"`
-	// CommitsStalled is set if the node leads but commits nothing, or has handed over for that reason and has not recovered.
+	// CommitsStalled is set if the node leads but commits nothing. If the node gives up its leadership for that reason,
+	// the flag stays set until the node has recovered.
 	CommitsStalled bool `json:"commits_stalled,omitempty"`
 }
 

@@ -29,10 +29,11 @@ func plainAddress(address string) string {
 // awaitTarget is like chooseTarget, but waits until the voter has caught up, and returns its ID. A voter has caught up
 // if it reaches our last index within half an election timeout (Raft thesis 4.2.1).
 //
-// Each attempt to transfer leadership leaves a request for the goroutine that replicates to the target. If that goroutine
-// is busy with a target that is far behind or down, the request of a second attempt blocks, and Raft rejects all writes
-// while it does. If the leader steps down then, it blocks for good (hashicorp/raft#696). A target that has caught up
-// shows that the goroutine is at work, and has taken any earlier request.
+// The wait avoids a deadlock in hashicorp/raft. Each attempt to transfer leadership queues a request for the
+// goroutine that replicates to the target. If the target is far behind or down, that goroutine is too busy to take
+// the request. A second attempt then blocks, and Raft rejects all writes meanwhile. If the leader steps down in
+// that state, the attempt blocks forever (hashicorp/raft#696). Once the target has caught up, the goroutine has
+// taken any earlier request.
 func (c *changer) awaitTarget(ctx context.Context, id string) (string, error) {
 	target, err := c.chooseTarget(ctx, id)
 	if err != nil {
@@ -48,7 +49,8 @@ func (c *changer) awaitTarget(ctx context.Context, id string) (string, error) {
 			goalSince = time.Now()
 		}
 
-		// Ask only the target. A poll of all members lasts longer than the goal does if one of them is silent.
+		// Probe only the target. If any member is silent, a poll of all members takes so long that goal would be reset
+		// in every iteration.
 		chosen := target.ID
 		target, err = c.client.probe(ctx, target.Address)
 		if err != nil || target.ID != chosen || !target.canLead() {

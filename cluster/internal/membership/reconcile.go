@@ -33,7 +33,7 @@ type reconciler struct {
 	// For checkJoinAddresses.
 	foundOwnCluster bool      // discovery has found another member since the start
 	mismatchSince   time.Time // when discovery began to find only another cluster, or zero
-	nextJoinCheck   time.Time // earlier rounds skip the check
+	nextJoinCheck   time.Time // the check is skipped until this time
 }
 
 // step runs one round and returns how long to wait before the next.
@@ -53,11 +53,12 @@ func (r *reconciler) step(ctx context.Context) time.Duration {
 	return r.self.interval()
 }
 
-// checkBootstrapExpect logs an error if BootstrapExpect is no majority of the voters. That many nodes could lose their
-// disks and form a second cluster, while the others are out of reach and keep their quorum.
+// checkBootstrapExpect logs an error if BootstrapExpect is less than a majority of the voters. For example, take five
+// voters and BootstrapExpect 2. Two nodes that lose their disks during a partition could form a second cluster, while
+// the other three keep their quorum.
 //
-// The leader also warns while there are fewer voters than BootstrapExpect, because the operator counts on more. A
-// non-voter counts too: it is about to vote, as in every replacement of a node.
+// The leader also warns while the cluster has fewer members than BootstrapExpect, because the operator expects more
+// redundancy. Non-voters count as members here, or every replacement of a node would cause the warning.
 func (r *reconciler) checkBootstrapExpect() {
 	expect := r.self.BootstrapExpect
 	voters := len(r.self.voters())
@@ -76,8 +77,9 @@ func (r *reconciler) checkBootstrapExpect() {
 		"bootstrap_expect", expect, "voters", voters)
 }
 
-// checkLogArrives logs an error if this node has stored a term, which ties it to its cluster, but gets no log. It cannot
-// become the leader then. If the founder is gone for good, the node is stuck, and only the operator can free it.
+// checkLogArrives logs an error if this node has stored a term, but receives no log entries. The term ties the node to
+// its cluster, and without a log the node cannot become the leader. So if the founder is gone for good, the node is
+// stuck until the operator empties its data directory.
 func (r *reconciler) checkLogArrives() {
 	leader, _ := r.self.leader()
 	if leader != "" || r.self.raft.LastIndex() > 0 {
@@ -188,8 +190,8 @@ func (r *reconciler) checkJoinAddresses(ctx context.Context) {
 	if mismatch == nil || r.foundOwnCluster {
 		r.mismatchSince = time.Time{}
 
-		// An only voter that expects more nodes may be one of several copies, which all grant permits until discovery
-		// finds another. So it keeps checking in every round.
+		// If this node is the only voter although BootstrapExpect is higher, its data directory may have been copied to
+		// several machines. All copies grant permits until they find each other, so keep checking in every round.
 		mayBeCopy := r.self.onlyVoter() && r.self.BootstrapExpect > 1
 		if !mayBeCopy {
 			r.nextJoinCheck = time.Now().Add(logInterval)

@@ -115,8 +115,8 @@ type reservationWatch struct {
 func (w *reservationWatch) expire(self *localNode, nodes []probeResult) {
 	id := self.Identity.Get()
 	if id.Cluster != w.cluster {
-		// The reservation has changed since the last round. The probes may have been answered before it was made, so
-		// they say nothing about it. Wait for the next round.
+		// The reservation has changed since the last round. This round's probes may be older than the new reservation, so
+		// they cannot show that the founder has given up. Wait for the next round.
 		w.cluster = id.Cluster
 		w.lastAlive = time.Now()
 		return

@@ -55,8 +55,9 @@ type memberReport struct {
 // client calls other nodes. It is safe for concurrent use.
 type client struct {
 	self *localNode
-	// keepsConnections is only for memberList.refresh, whose requests are frequent and change nothing. Discovery and the
-	// checks before a change must learn which node answers a new connection.
+	// keepsConnections makes the client reuse connections. It is only for memberList.refresh, whose requests are
+	// frequent and read-only. Discovery and the checks before a membership change must dial again, to learn which node
+	// is at an address now.
 	keepsConnections bool
 }
 

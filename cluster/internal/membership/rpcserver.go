@@ -18,7 +18,7 @@ func (m *Manager) ServeRPC(conn net.Conn, from transport.Peer) {
 
 // serve decodes and handles a request. An error with a code travels in the response, any other as text.
 func (m *Manager) serve(ctx context.Context, from transport.Peer, body []byte) (response, error) {
-	m.bootstrapper.recordConnection(from) // Admit runs only once for a connection that the caller keeps
+	m.bootstrapper.recordConnection(from) // Admit sees a reused connection only once, so record each request too
 
 	var req request
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -41,12 +41,13 @@ func (m *Manager) serve(ctx context.Context, from transport.Peer, body []byte) (
 func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) (response, error) {
 	if req.Op == opInfo {
 		if from.Node == m.self.id && req.Process != m.self.process && m.self.onlyVoter() {
-			m.self.copySuspected.Store(true) // the caller may be waiting for this process to stop
+			// The caller has this node's ID, and may be waiting for this process to stop; see awaitYoungerCopy.
+			m.self.copySuspected.Store(true)
 		}
 		return response{Info: m.handleInfo(from)}, nil
 	}
 
-	// All other requests wait until Raft runs. Before that, a recovery may still change the cluster ID.
+	// All other requests wait until Raft runs. Before that, --recover-single may still change the cluster ID.
 	for !m.self.started.Load() {
 		sleepJittered(ctx, m.self.retryInterval())
 		if ctx.Err() != nil {

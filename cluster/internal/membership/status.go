@@ -141,11 +141,11 @@ func (m *Manager) Ready(hasLeader bool) error {
 	return errNoLeader
 }
 
-// InSync returns nil if the quorum can rely on this node, and otherwise the reason. The node must vote, and must have
-// stored what the leader had committed at some time within maxLag. InSync does not judge the other members.
+// InSync returns nil if the quorum can rely on this node, and otherwise the reason. The node must be a voter, and its
+// log must be at most maxLag behind the leader's commits. InSync says nothing about the other members.
 //
-// The lag is a time, because no number of entries suits every cluster. A busy one writes thousands in a second, and a
-// follower of a quiet one can be stuck for hours and lack only a few.
+// The lag is measured in time, because no number of entries suits every cluster. A busy cluster writes thousands of
+// entries in a second. In a quiet cluster, a follower can be stuck for hours and lack only a few.
 func (m *Manager) InSync() error {
 	if m.self.leading() {
 		return nil
@@ -178,8 +178,8 @@ func (m *Manager) stalledLeader() error {
 	return nil
 }
 
-// missingQuorum returns an error if too many voters are unreachable to elect a leader. That error sends the operator to a
-// recovery that loses data, so it counts every voter that may be there.
+// missingQuorum returns an error if too many voters are unreachable to elect a leader. That error leads the operator to
+// --recover-single, which can lose data. So a voter counts as present unless it is known to be unreachable.
 func (l *memberList) missingQuorum() error {
 	voters := l.self.voters()
 	found := 0

@@ -58,7 +58,7 @@ func (c *changer) transferTo(ctx context.Context, id string) error {
 			return nil
 		}
 
-		// Raft rejects all writes during an attempt. Let those through before the next one.
+		// Raft rejects all writes during a transfer. Pause, so that writes can commit before the next attempt.
 		sleepJittered(ctx, c.self.ElectionTimeout/2)
 		if ctx.Err() != nil {
 			return fmt.Errorf("node %s did not take over in time: %w", target, errUncertain)
@@ -122,9 +122,9 @@ func (c *changer) availableVoters(ctx context.Context) ([]nodeInfo, error) {
 	return voters, nil
 }
 
-// Successor returns the voter that should replace this leader, which has stalled for the given time. It returns an error
-// unless that node would have a quorum that is able to commit. So leadership does not go in circles if the cause is one
-// that all nodes share.
+// Successor returns the voter that should replace this leader, which has stalled for the given time. It returns an
+// error unless the successor would have a quorum that is able to commit. Otherwise a problem that all nodes share, such
+// as slow storage, would pass the leadership from node to node forever.
 func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Server, error) {
 	own := m.self.info()
 	voters, err := m.changer.availableVoters(ctx)
@@ -136,8 +136,9 @@ func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Serv
 	// time. So if they share storage that is slow or hangs, none of them passes this test.
 	hasFastDisk := func(node nodeInfo) bool { return !node.Writes.DiskFailing && node.Writes.DiskLatency < stall/4 }
 
-	// Followers that lack entries may be the cause of the stall, and an election would only interrupt them. But if the
-	// entries in flight are overdue, this node has failed to send them.
+	// A follower normally needs this node's whole log to qualify. If it is still catching up, it may be the cause of the
+	// stall, and an election would only interrupt it. But after maxReplicationTime, assume that this node has failed to
+	// send its last entries, and require only the applied ones.
 	required := own.LastIndex
 	if stall > maxReplicationTime {
 		required = own.Applied
@@ -145,7 +146,8 @@ func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Serv
 
 	var able []nodeInfo
 	for _, voter := range voters {
-		followsThisNode := voter.Leader.Node == own.ID // or else an election would only disturb the next leader
+		// A voter that no longer follows this node may have a new leader, which another election would only disturb.
+		followsThisNode := voter.Leader.Node == own.ID
 		if followsThisNode && hasFastDisk(voter) && voter.LastIndex >= required {
 			able = append(able, voter)
 		}
@@ -159,7 +161,8 @@ func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Serv
 	}
 	successor := able[best]
 
-	// This node can vote too, unless its disk is the cause. It votes only for a node that has all its entries.
+	// Count this node's vote too, unless its disk is slow or failing. Raft gives that vote only to a successor that has
+	// all of this node's entries.
 	votes := len(able)
 	if hasFastDisk(own) && successor.LastIndex >= own.LastIndex {
 		votes++
@@ -172,8 +175,8 @@ func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Serv
 	return server, nil
 }
 
-// Replaced polls the members, and reports whether the cluster works without this node: another one leads, and the others
-// are a healthy quorum by themselves. Each of them must have the log up to the committed index that is given.
+// Replaced polls the members, and reports whether the cluster works without this node: another node leads, and the
+// other healthy voters are a quorum by themselves. A voter counts only if its log reaches the given committed index.
 func (m *Manager) Replaced(ctx context.Context, committed uint64) bool {
 	voters, _ := m.changer.availableVoters(ctx) // there are none after an error
 

@@ -85,8 +85,9 @@ func needsRestart(err error, failingFor time.Duration) bool {
 		return true
 	}
 
-	// The log is intact and the old bound still holds, so the node goes on as soon as there is space. An append can fail
-	// despite the reservation, because a segment is sparse after a start on a full volume.
+	// A full disk needs no restart. The log is intact and its saved lower bound is still valid, so the node goes on as
+	// soon as there is space. Although space is reserved for the log, even an append can fail in this way: after a start
+	// on a full volume, the current segment can be a sparse file.
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return false
 	}

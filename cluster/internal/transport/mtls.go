@@ -21,7 +21,7 @@ type mutualTLS struct {
 	files Security
 	host  string // advertised host, which the certificate must name
 
-	// expiry is that of the last bundle that has passed check, which is the one in use.
+	// expiry is when peers will stop accepting the certificate in use. The method check sets it.
 	expiry atomic.Pointer[time.Time]
 }
 
@@ -40,8 +40,7 @@ func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error
 	return m, m.check(m.Current())
 }
 
-// check returns an error if peers with the same CA would reject this node's certificate. Otherwise it records when
-// they will.
+// check returns an error if peers with the same CA would reject this node's certificate. Otherwise it updates m.expiry.
 func (m *mutualTLS) check(bundle *filewatch.Bundle) error {
 	chains, err := verifyOwnCertificate(bundle, m.host)
 	if err != nil {
@@ -51,7 +50,8 @@ func (m *mutualTLS) check(bundle *filewatch.Bundle) error {
 	return nil
 }
 
-// expiryOf returns when the last of the chains expires. A chain expires with the first of its certificates, which can be a CA's.
+// expiryOf returns when the longest-lived chain expires. A chain expires as soon as any of its certificates
+// does, including a CA's.
 func expiryOf(chains [][]*x509.Certificate) time.Time {
 	var last time.Time
 	for _, chain := range chains {

@@ -53,13 +53,13 @@ func AddCommitted(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesRespo
 		size += entryOverhead + len(entry.Data)
 	}
 
-	// Only committed entries stay the same if this node is deposed meanwhile.
+	// Add only committed entries. If this node is deposed meanwhile, the new leader may overwrite the others.
 	committed := limitCommit(args.LeaderCommitIndex)
 	lastInRequest := args.PrevLogEntry + uint64(len(args.Entries))
 	for index := lastInRequest + 1; index <= committed && size < catchUpBytes; index++ {
 		entry := new(raft.Log)
 		if err := log.GetLog(index, entry); err != nil {
-			return // Raft meets the error itself in its next request
+			return // Raft gets the same error when it reads this entry for its next request
 		}
 		if len(entry.Data) == 0 {
 			return // possibly a placeholder of package storage, which must never be replicated

@@ -42,8 +42,8 @@ type keptConn struct {
 	expires time.Time
 }
 
-// Poll is like Call, but keeps the connection for the next Poll of that address, which saves a TLS handshake. The request
-// must change nothing, because the peer may get it twice, or despite a NotSentError.
+// Poll is like Call, but keeps the connection for the next Poll of that address, which saves a TLS handshake. The
+// request must be read-only: the peer may get it twice, and may have got it even if Poll returns a NotSentError.
 func (n *Network) Poll(ctx context.Context, address string, request, response any) (Peer, error) {
 	self := n.handler.Introduce()
 	n.closeOutdated(self)
@@ -65,7 +65,8 @@ func (n *Network) Poll(ctx context.Context, address string, request, response an
 	return peer, n.callAndKeep(ctx, c, address, request, response)
 }
 
-// closeOutdated closes the idle connections that have expired, or on which the peer knows this node by another identity.
+// closeOutdated closes the idle connections that have expired. It also closes those that were opened before this node's
+// identity changed, for example before the node got its cluster ID.
 func (n *Network) closeOutdated(self Peer) {
 	for address, idle := range n.kept.Range {
 		c := idle.(*keptConn)
@@ -131,7 +132,7 @@ func exchange(c net.Conn, request any) (message, error) {
 // ServeCall serves each call on a connection with the purpose RPC, and closes the connection. The timeout limits reading
 // the first request, and writing a response. The context of handle is canceled when the caller disconnects.
 func ServeCall(c net.Conn, timeout time.Duration, handle func(ctx context.Context, request json.RawMessage) (any, error)) {
-	// Closing the connection ends the reader, so it must come before the wait.
+	// The deferred Close must run before the deferred Wait, because closing the connection ends the reader.
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	defer c.Close()
