@@ -39,7 +39,7 @@ func TestServerShortensTheIdleTimeOfNewLocksAndWarnsOnce(t *testing.T) {
 	}
 
 	n.Stop()
-	if got := strings.Count(n.Log(), "a template with idle"); got != 1 {
+	if got := strings.Count(n.Log(), "add a template with a short idle time"); got != 1 {
 		t.Errorf("got %d warnings, want 1", got)
 	}
 }
