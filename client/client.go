@@ -34,8 +34,8 @@ type Config struct {
 
 	// TLS, if not nil, enables TLS for all TCP addresses. The server name defaults to the address's host.
 	TLS *tls.Config
-	// CAFile is a PEM file with the CAs to trust, in place of TLS.RootCAs. It enables TLS too. The client reads it
-	// again for each connection, and keeps the last contents while it is unusable.
+	// CAFile is a PEM file with the CAs to trust, in place of TLS.RootCAs. Setting it enables TLS. The client reads the
+	// file again for each connection. While the file is unreadable or invalid, the client keeps the previous CAs.
 	CAFile string
 
 	// Name identifies this client in lists of holders and waiters, unless a request has a Label.

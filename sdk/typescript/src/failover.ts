@@ -114,7 +114,7 @@ export class Failover extends EventEmitter<Events> {
     this.#connection?.fail("the client is closed");
   }
 
-  /** Without `#run`, no connection would ever come. Ends all requests with an error that never fails open. */
+  /** Closes the client after `#run` has crashed, or requests would wait forever. No request fails open. */
   #closeAfterCrash(cause: unknown): void {
     const error = new SemserverError(`the client has stopped after an unexpected error: ${cause}`, { cause });
     this.close(error);

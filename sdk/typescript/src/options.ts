@@ -19,7 +19,7 @@ export interface ClientOptions {
   tls?: ConnectionOptions | undefined;
 }
 
-/** All of `AcquireOptions` except `inside`, whose type `Permit` depends on this file. */
+/** All of `AcquireOptions` except `inside`. That option needs `Permit`, and importing it here would create a cycle. */
 export interface RequestOptions {
   /** The most permits in use, unless an operator has set the capacity. Creates the semaphore if necessary. */
   capacity?: number | undefined;

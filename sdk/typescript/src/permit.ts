@@ -8,7 +8,10 @@ const MAX_COST = 1e12;
 
 /** What to acquire, and how long to wait for it. */
 export interface AcquireOptions extends RequestOptions {
-  /** The permit of an enclosing block. Its loss ends the wait, and it costs nothing if this work never starts. */
+  /**
+   * The permit of an enclosing block. If that permit is lost, the wait ends. If the inner work never starts, that
+   * permit's cost is refunded.
+   */
   inside?: Permit | undefined;
 }
 

@@ -107,7 +107,10 @@ class Failover:
         self._close(SemserverError("the client is closed"))
 
     def _close_if_crashed(self, task: asyncio.Task[None]) -> None:
-        """Without the task, no connection would ever come. The error is no outage, so it never fails open."""
+        """Close the client if the task that connects has crashed, because requests would otherwise wait forever.
+
+        The error does not count as an outage, so no request fails open.
+        """
         if self._closed:
             return
         cause = asyncio.CancelledError() if task.cancelled() else task.exception()

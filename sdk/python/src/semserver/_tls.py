@@ -25,7 +25,7 @@ class Certificates:
 
     def context(self) -> ssl.SSLContext:
         """Return the context for a new connection. It may read files, so it must not run on the loop."""
-        with suppress(OSError):  # keep the old ones, because a bad file must not look like an outage
+        with suppress(OSError):  # keep the old context, because a bad file must not look like an outage
             versions = self._versions()
             if versions != self._loaded_versions or now() - self._loaded_at >= RELOAD_INTERVAL:
                 self._loaded_at = now()
