@@ -13,7 +13,7 @@ const (
 	// networkRate is the offered rate at which the latency is measured, in requests per second.
 	networkRate = 200
 
-	// networkClients is the size of the closed loop.
+	// networkClients is how many clients measure the throughput. Each waits for a reply before its next request.
 	networkClients = 200
 )
 

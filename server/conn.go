@@ -35,7 +35,8 @@ type conn struct {
 	reserved int          // bytes that the buffer limiter has granted until the next flush
 	channels []string     // the channels that the client has subscribed to
 
-	// commandsBeforeLogin counts the commands that the client has sent without being logged in. Only a login restarts it.
+	// commandsBeforeLogin counts the commands that the client has sent without being logged in. Only a
+	// login resets the count.
 	commandsBeforeLogin int
 
 	// batch holds the pipelined requests that the backend has not seen yet.
@@ -234,7 +235,7 @@ func (c *conn) updateInfo(change func(*clientInfo)) {
 	c.out.SetRESP3(info.protocol == 3)
 }
 
-// client returns who the connection is to a gate.
+// client returns the user and address that identify this client to limit.Gate.
 func (c *conn) client() limit.Client {
 	return limit.Client{User: c.session.User().Name, Address: c.socket.IP()}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/semserver/semserver/internal/session"
 )
 
-// freeCommands is how many commands a client may send at full speed before it logs in. Each further one waits as a wrong
-// password does, even if it succeeds. Otherwise a few hundred connections without a password could keep every CPU busy,
-// and delay renewals until the leases expire.
+// freeCommands is how many commands a client may send at full speed before it logs in. Each further command, even a
+// successful one, is delayed by session.WrongPasswordDelay. Otherwise a few hundred connections without a password
+// could keep every CPU busy, and delay renewals until the leases expire.
 const freeCommands = 10
 
 // OpenUsers loads an ACL file for [session.Config.Users]. [Server.WatchUsers] and ACL LOAD reload it.
@@ -17,8 +17,8 @@ func OpenUsers(path string) (*session.Users, error) {
 	return session.OpenUsers(path, newCommandTable())
 }
 
-// nextCommand is [stream.Stream.Next], but it slows down a client that has used up its freeCommands. It returns nil if it
-// closes the connection instead.
+// nextCommand is like [stream.Stream.Next], but delays each command of a client that has used up its freeCommands. If
+// the connection must close after the delay, nextCommand sets c.closing and returns nil.
 func (c *conn) nextCommand(loggedIn bool) ([][]byte, error) {
 	if loggedIn {
 		c.commandsBeforeLogin = 0
@@ -27,7 +27,7 @@ func (c *conn) nextCommand(loggedIn bool) ([][]byte, error) {
 
 	mustWait := c.commandsBeforeLogin >= freeCommands
 	if mustWait {
-		c.flush() // before Next, because it can invalidate the arguments
+		c.flush() // must come first, because a flush can invalidate the arguments that Next returns
 	}
 	args, err := c.stream.Next(false)
 	if args == nil {
@@ -38,7 +38,7 @@ func (c *conn) nextCommand(loggedIn bool) ([][]byte, error) {
 		return args, nil
 	}
 
-	// The commands of one read can take minutes, so the time to log in cannot be left to the next read.
+	// Check the login deadline here: a delayed pipeline can postpone the next read for minutes.
 	c.delayReply()
 	deadline := c.stream.Deadline()
 	if !deadline.IsZero() && time.Now().After(deadline) {
@@ -50,8 +50,8 @@ func (c *conn) nextCommand(loggedIn bool) ([][]byte, error) {
 	return args, nil
 }
 
-// delayReply waits for session.WrongPasswordDelay. If the client has gone or the server is stopping, it closes the
-// connection instead, which a pipeline would otherwise keep alive.
+// delayReply waits for session.WrongPasswordDelay. If the client has gone or the server is stopping, it sets c.closing
+// instead. Otherwise the connection would stay open until every pipelined command had been delayed in turn.
 func (c *conn) delayReply() {
 	if c.socket.PeerClosed() {
 		c.closing = true
@@ -67,7 +67,7 @@ func (c *conn) delayReply() {
 func (c *conn) authenticate(credentials session.Credentials) error {
 	login, err := c.session.Authenticate(credentials)
 	if err != nil {
-		hasWaited := c.commandsBeforeLogin > freeCommands // in nextCommand
+		hasWaited := c.commandsBeforeLogin > freeCommands // nextCommand has already delayed this command
 		if !hasWaited {
 			c.flush()
 			c.delayReply()

@@ -103,7 +103,7 @@ func (c *connectionFlags) config() (cfg client.Config, err error) {
 		cfg.TLS, err = c.tlsConfig()
 	}
 	if info, err := os.Stat(c.tlsCA); err == nil && info.Mode().IsRegular() {
-		cfg.CAFile = c.tlsCA // unlike a pipe, it can be read again for each connection
+		cfg.CAFile = c.tlsCA // a regular file, unlike a pipe, can be read again for each connection
 	}
 	return cfg, err
 }

@@ -51,7 +51,7 @@ func semaphoreRow(info client.Info) row {
 		oldest = info.OldestWait
 	}
 
-	// A recovery stops all grants. It shows even if nobody waits, because requests without a wait are refused too.
+	// A recovery stops all grants. Show it even if there are no waiters, because requests without WAIT are refused too.
 	var reason any = info.WaitReason
 	if info.Recovery != 0 {
 		reason = "recovery"

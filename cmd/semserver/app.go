@@ -223,8 +223,8 @@ func (a *app) serves() error {
 
 // ready returns nil if /readyz should pass, and otherwise the reason. Any goroutine may call it.
 //
-// Operators stop the next node when /readyz passes, so a node must be in sync. SEM.PING asks only whether requests can
-// succeed, because the libraries hang up if it fails.
+// In a rolling restart, operators stop the next node when /readyz passes, so /readyz requires this node to be in sync.
+// SEM.PING does not require that, because the client libraries disconnect from a server whose SEM.PING fails.
 func (a *app) ready() error {
 	if err := a.serves(); err != nil {
 		return err

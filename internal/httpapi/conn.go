@@ -18,8 +18,8 @@ import (
 // into 300 KiB of memory before any handler runs.
 const maxHeaderLines = 200
 
-// maxUnsentBytes limits the responses that wait in the kernel, where no other limit sees them. Anyone can request the
-// console's script many times over, and never read it.
+// maxUnsentBytes limits a connection's unsent data in the kernel's socket buffer, which Config.Buffers does not count.
+// Even a client without a login can request the console's script many times, and never read the responses.
 const maxUnsentBytes = 16 << 10
 
 var errTooManyLines = errors.New("the header has too many lines")

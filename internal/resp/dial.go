@@ -19,7 +19,7 @@ const DialTimeout = 2 * time.Second
 // Dialer opens authenticated RESP2 connections. The zero value uses neither TLS nor a password.
 type Dialer struct {
 	TLS          *tls.Config // ignored for Unix sockets
-	CAFile       *CAFile     // makes For enable TLS, and replaces TLS.RootCAs; one Read must have succeeded
+	CAFile       *CAFile     // replaces TLS.RootCAs, and makes Dialer.For enable TLS; CAFile.Read must have succeeded once
 	Username     string      // empty for the default user
 	Password     string
 	PasswordFile string // replaces Password; read for each connection
@@ -66,7 +66,7 @@ type CAFile struct {
 	last atomic.Pointer[x509.CertPool]
 }
 
-// Read reads the file. With an error, it returns the result of the last call that succeeded.
+// Read reads the file. If that fails, it returns the error together with the last pool that it has read successfully.
 func (f *CAFile) Read() (*x509.CertPool, error) {
 	pem, err := os.ReadFile(f.Path)
 	if err != nil {
@@ -122,7 +122,7 @@ func (d Dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	if d.CAFile != nil {
 		d.TLS = d.TLS.Clone()
-		d.TLS.RootCAs, _ = d.CAFile.Read() // an unusable file is probably being replaced right now
+		d.TLS.RootCAs, _ = d.CAFile.Read() // on an error, keep the previous CAs: the file is probably being replaced
 	}
 	if d.TLS != nil {
 		return (&tls.Dialer{NetDialer: tcp, Config: d.TLS}).DialContext(ctx, "tcp", addr)

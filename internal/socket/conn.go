@@ -100,9 +100,9 @@ func (c *Conn) PeerClosed() bool { return c.aborted.Load() || c.sys.peerClosed()
 // so a write may get only 7/8 of this time. Zero means no timeout.
 func (c *Conn) SetWriteTimeout(timeout time.Duration) { c.writeTimeout = timeout }
 
-// LimitUnsent makes Write block while the kernel holds about this many bytes that it has not sent yet. Otherwise it
+// LimitUnsent makes Write block while the kernel holds about this many unsent bytes. Without a limit, the kernel
 // buffers megabytes for a client that does not read. Bytes in flight do not count, so a distant client is not slowed
-// down. It has an effect only for TCP on Linux.
+// down. LimitUnsent has an effect only for TCP on Linux.
 func (c *Conn) LimitUnsent(bytes int) { c.sys.limitUnsent(bytes) }
 
 // Write implements net.Conn.

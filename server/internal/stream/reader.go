@@ -85,7 +85,7 @@ func (r *reader) readCommand() ([][]byte, error) {
 			}
 		}
 
-		// Before the login, the caller must see empty commands too, so that it can slow down a flood of them.
+		// Until the client logs in, return empty commands too, so that the server can slow down a flood of blank lines.
 		if r.argsLeft == 0 && r.unauthenticated {
 			return [][]byte{}, nil
 		}

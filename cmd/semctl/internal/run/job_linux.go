@@ -89,7 +89,7 @@ func commandName(pid int) string {
 	return strings.TrimSpace(string(name))
 }
 
-// isSetUID reports whether a process acts as another user than the one who has started it, as sudo does.
+// isSetUID reports whether the effective user ID of a process differs from its real user ID, as with sudo.
 func isSetUID(pid int) bool {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // empty if the process has just exited
 	_, ids, _ := strings.Cut(string(status), "\nUid:")

@@ -46,8 +46,9 @@ type scope struct {
 	// SparesDaemons excludes the daemons from the scope.
 	SparesDaemons bool
 
-	// awaitedGroup is the process group in which semctl also waits for the processes that it may not signal, or 0. Unlike
-	// Group, it is never the target of a signal, so it can keep its value.
+	// awaitedGroup is the command's process group, or 0. semctl waits for all processes in that group, even those that it
+	// has no permission to signal. Unlike Group, awaitedGroup is never the target of a signal, so it need not be cleared
+	// when the kernel could reuse the number.
 	awaitedGroup int
 
 	// known has the start of each process that the last search found, by PID. These stay the job's if their parent exits.
@@ -59,7 +60,7 @@ func newScope() scope {
 	// The name is unique, and not the value, so that the job of a nested "semctl run" has both markers.
 	s := scope{Marker: "_SEMCTL_JOB_" + rand.Text() + "=1"}
 
-	self, _ := readProcess(os.Getpid()) // without /proc, no search needs the session
+	self, _ := readProcess(os.Getpid()) // fails without /proc, but then search finds no processes, and Session is unused
 	s.Session = self.session
 
 	// After "helper & exec semctl run", semctl has a child that is not the job's, and adopts the orphans of that too.
@@ -215,7 +216,8 @@ func (s *scope) spares(p process) bool {
 		return true
 	}
 
-	// "sudo -b" gives its service only a process group. sudo itself accepts a signal, and would pass it on to the service.
+	// A service that "sudo -b" starts has its own process group, but stays in this session. So spare other users'
+	// processes too. Also spare sudo itself, which semctl may signal, and which would pass the signal on to the service.
 	return !maySignal(p.pid) || isSetUID(p.pid)
 }
 

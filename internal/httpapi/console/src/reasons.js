@@ -9,7 +9,10 @@ const STUCK_MIN_MS = 10_000;
 /** Stuck holders are blamed for a queue if they have this share of the permits. One straggler in a thousand is not. */
 const STUCK_SHARE = 1 / 4;
 
-/** A group that can start again sooner is not locked out. A busy one would otherwise come and go with every update. */
+/**
+ * A group counts as locked out if its rate or budget allows no grant for at least this long. Without a minimum, a busy
+ * group would appear and disappear with every update.
+ */
 const LOCKOUT_MIN_MS = 10_000;
 
 /** The default label ends in the client's address, with a port that differs for each connection. */
@@ -84,7 +87,7 @@ export function causes({ semaphore, holders = [], waiters = [], groups = [] }, m
 
   for (const [reason, count] of shared) found.push({ key: reason, waiters: count, ...explain(reason, listings) });
 
-  // The proxy rejects the requests of such a group at once, so they never wait.
+  // Add the locked-out groups that have no waiters. "semctl proxy" rejects their requests instead of letting them wait.
   for (const group of groups.filter((group) => group.waiters === 0 && lockout(group))) {
     found.push({ key: `group ${group.group}`, waiters: 0, ...explain(lockout(group), listings, group) });
   }

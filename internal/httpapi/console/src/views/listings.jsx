@@ -30,7 +30,7 @@ const GROUP = { label: t.group, kind: "word", cell: (row) => <Name text={groupNa
 const PERMITS = { label: t.permits, kind: "number short", cell: (row) => formatNumber(row.permits) };
 const COST = { label: t.cost, kind: "number short", cell: (row) => formatNumber(row.cost) };
 
-/** Shows the groups if listGroups is set, the holders and the queue, or those rows of them that match a search. */
+/** Shows the holders, the queue and, if listGroups is set, the groups. A search shows only the matching rows. */
 export function Clients(props) {
   const { holders, waiters, groups = [], semaphore, listGroups } = props;
   const [typed, setTyped] = useState("");
@@ -66,7 +66,7 @@ function Matches({ text, ...props }) {
   return <Polled poll={poll}>{(found) => <Both {...props} {...found} />}</Polled>;
 }
 
-/** Shows the group whose whole name is text, even if the page does not list it, and the listed ones that contain text. */
+/** Shows the listed groups whose names contain `text`. It also asks the server for a group of exactly that name. */
 function MatchingGroups({ text, groups, ...props }) {
   const poll = usePoll(() => api.searchGroup(props.semaphore.path, text));
   const similar = groups.filter(({ group }) => group !== text && group.toLowerCase().includes(text.toLowerCase()));
@@ -175,13 +175,13 @@ function Queue({ semaphore, waiters, incomplete, positions, time, grouped, coste
   );
 }
 
-/** Returns the wait reason of a group, or undefined. A group can turn requests away even if none of them waits. */
+/** Returns the wait reason of a group, or undefined. A group can be blocked even if it has no waiters. */
 function blockedBy(group) {
   if (group.waiters > 0) return group.wait_reason;
   return lockout(group) ?? (group.limit === 0 ? "group_limit" : undefined);
 }
 
-/** Lists groups. search is given if they are the result of one. */
+/** Lists groups. `search` is set if the groups are the result of a search. */
 function Groups({ semaphore, groups, search, may, button }) {
   function reason(row) {
     const wait_reason = blockedBy(row);
