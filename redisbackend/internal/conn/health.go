@@ -210,7 +210,7 @@ func (c *Client) warnAboutSettings(info serverInfo) {
 	requiresReplicas := info.get("min_slaves_good_slaves") != "" // INFO has this field only while the setting is on
 	if isReplicated && !requiresReplicas {
 		c.warnReplicas.Do(func() {
-			c.opts.Logger.Warn("Redis accepts writes that no replica receives, and a failover loses them; set min-replicas-to-write")
+			c.opts.Logger.Warn("a Redis master that is cut off from its replicas would keep accepting writes; with two or more replicas, set min-replicas-to-write")
 		})
 	}
 }
