@@ -136,7 +136,7 @@ func (m *master) send(ctx context.Context, calls []Call) int {
 	if status.counter != nil {
 		inc = status.counter.add(ctx, pipe, 1)
 	}
-	wait := m.addWait(ctx, pipe, status.awaitedReplicas)
+	wait := addWait(ctx, pipe, status.awaitedReplicas, m.client.opts.callWait())
 	cmds, _ := pipe.Exec(ctx) // each command has its own error
 
 	confirmed := int(wait.Val()) >= status.awaitedReplicas

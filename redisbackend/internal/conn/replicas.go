@@ -17,14 +17,21 @@ const replicaGrace = 3 * time.Second
 // errUnconfirmed is an unknown outcome: the master has run the call, but a failover could undo it.
 var errUnconfirmed = errors.New("a replica has not confirmed the call")
 
+// checkWait is the timeout of a health check's WAIT. A replica that confirms within that time is in sync. The upper limit
+// keeps a long Timeout from adding much to replicaGrace.
+func (o Options) checkWait() time.Duration { return min(o.Timeout, time.Second) / 2 }
+
+// callWait is the timeout of the WAIT that follows calls. It is longer than checkWait, or a replica that barely passes
+// some checks would make most calls fail. It is shorter than Timeout, so that the connection survives.
+func (o Options) callWait() time.Duration { return min(o.Timeout, time.Second) * 4 / 5 }
+
 // addWait appends a WAIT to a pipeline, unless replicas is 0. The value of the returned command is the number of
 // replicas that have confirmed, or 0 after an error.
 //
 // The pipeline must contain a write. Since Redis 7.2, WAIT covers the replication stream only up to the last write on
 // the same connection.
-func (m *master) addWait(ctx context.Context, pipe redis.Pipeliner, replicas int) *redis.IntCmd {
-	// Half the timeout, so that Redis answers in time and the connection survives.
-	cmd := redis.NewIntCmd(ctx, "wait", replicas, m.client.opts.Timeout.Milliseconds()/2)
+func addWait(ctx context.Context, pipe redis.Pipeliner, replicas int, timeout time.Duration) *redis.IntCmd {
+	cmd := redis.NewIntCmd(ctx, "wait", replicas, timeout.Milliseconds())
 	if replicas > 0 {
 		_ = pipe.Process(ctx, cmd) // only appends
 	}
@@ -70,7 +77,7 @@ func (m *master) confirmWrite(replicas int, counter *writeCounter) (confirmed in
 	if counter != nil {
 		pipe.FCall(m.ctx, m.client.opts.TouchFunction, []string{counter.key})
 	}
-	wait := m.addWait(m.ctx, pipe, replicas)
+	wait := addWait(m.ctx, pipe, replicas, m.client.opts.checkWait())
 	_, err = pipe.Exec(m.ctx)
 	return min(int(wait.Val()), replicas), err
 }
