@@ -61,9 +61,15 @@ func (c *fakeRaft) start() {
 	for _, e := range c.log {
 		n.stateMachine.Apply(&raft.Log{Data: e.data, Term: e.term})
 	}
+
+	// Both loops begin with an expired timer. The race detector of Go 1.26 can crash if two goroutines of one bubble run
+	// such timers at the same moment, so the loops start in turn.
 	ctx, cancel := context.WithCancel(context.Background())
 	n.wg.Go(func() { n.proposer.run(ctx) })
+	synctest.Wait()
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
+	synctest.Wait()
+
 	c.node = n
 	c.stop = func() {
 		cancel()
