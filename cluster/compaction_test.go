@@ -318,8 +318,9 @@ func (f *testCluster) outage() time.Duration {
 
 // A follower answers no heartbeats while it installs a snapshot. With the third node down, the leader steps
 // down. The cluster must recover afterwards and lose nothing.
+//
+// Not parallel, because of its load; see testCluster.
 func TestSnapshotInstallWithBareQuorum(t *testing.T) {
-	t.Parallel()
 	const grants = 60_000
 	f := newTestCluster(t, 3, 3)
 	f.start("a", "b", "c")

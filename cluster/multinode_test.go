@@ -67,8 +67,8 @@ func roles(t *testing.T, nodes []*Node) (leader *Node, followers []*Node) {
 	return leader, followers
 }
 
+// Not parallel, because of its load; see testCluster.
 func TestBackendContractOnFollower(t *testing.T) {
-	t.Parallel()
 	semtest.Run(t, func(t *testing.T) semaphore.Backend {
 		// On a busy machine, a slow leader must not be mistaken for a dead one. During an election, a short wait
 		// would end with UNCERTAIN.

@@ -214,8 +214,8 @@ func TestDiskThatStaysBrokenIsReported(t *testing.T) {
 	})
 }
 
+// Not parallel, because of its load; see testCluster.
 func TestBackendContractOnStandaloneNode(t *testing.T) {
-	t.Parallel()
 	semtest.Run(t, func(t *testing.T) semaphore.Backend {
 		cfg := testConfig(t.TempDir())
 		cfg.Limits = semtest.Limits()

@@ -22,6 +22,9 @@ import (
 const testTimeout = testutil.Timeout
 
 // testCluster runs nodes named a, b, … with real directories and sockets.
+//
+// The nodes have a short election timeout, and share Go's scheduler with all parallel tests. So a test that keeps many
+// goroutines busy must not be parallel: on a slow machine, it would delay the heartbeats until no leader lasts.
 type testCluster struct {
 	t     *testing.T
 	cfg   map[string]Config
