@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,7 +22,7 @@ import (
 
 // withFakeTime opens a real node whose time passes only while nothing happens.
 func withFakeTime(t *testing.T, snapshotBytes int64, test func(*testing.T, *Node)) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())
 		cfg.SnapshotBytes = snapshotBytes
 		n := openNode(t, cfg)
@@ -57,7 +56,6 @@ func write(t *testing.T, n *Node, size int) {
 }
 
 func TestSnapshotIsTakenWheneverEnoughLogHasBeenWritten(t *testing.T) {
-	t.Parallel()
 	const enough = 64 << 10
 	withFakeTime(t, enough, func(t *testing.T, n *Node) {
 		count := func(when string, want int) {
@@ -79,7 +77,6 @@ func TestSnapshotIsTakenWheneverEnoughLogHasBeenWritten(t *testing.T) {
 }
 
 func TestSnapshotIsTakenAfterManySmallEntries(t *testing.T) {
-	t.Parallel()
 	withFakeTime(t, 64<<20, func(t *testing.T, n *Node) {
 		// One lease makes the leader tick every second. Skip all but the last minute of ticks.
 		acquire(t, n, semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: time.Hour})
@@ -136,7 +133,6 @@ func TestLargeStateIsWrittenLessOften(t *testing.T) {
 }
 
 func TestFailedSnapshotIsRetriedWithoutMoreWrites(t *testing.T) {
-	t.Parallel()
 	const enough = 16 << 10
 	withFakeTime(t, enough, func(t *testing.T, n *Node) {
 		// A file in place of the directory makes every snapshot fail.
@@ -183,7 +179,7 @@ func TestHalfOfTheLogStaysBehindASnapshot(t *testing.T) {
 }
 
 func TestSnapshotIsRetriedDuringChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		refusals := []error{raft.ErrLeadershipTransferInProgress, refusedSnapshot(t), nil}
 		took := 0
 		err := retryDuringChange(t.Context(), func() error {
@@ -197,7 +193,7 @@ func TestSnapshotIsRetriedDuringChange(t *testing.T) {
 }
 
 func TestSnapshotTimesOutAsClusterDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := retryDuringChange(ctx, func() error { return raft.ErrLeadershipTransferInProgress })

@@ -44,7 +44,7 @@ type fakeEntry struct {
 
 // withLeader runs a test with a node that leads.
 func withLeader(t *testing.T, test func(*testing.T, *fakeRaft)) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := &fakeRaft{t: t, cfg: testConfig(t.TempDir())}
 		c.cfg.PeerListen = "in memory"
 		c.start()
@@ -61,15 +61,9 @@ func (c *fakeRaft) start() {
 	for _, e := range c.log {
 		n.stateMachine.Apply(&raft.Log{Data: e.data, Term: e.term})
 	}
-
-	// Both loops begin with an expired timer. The race detector of Go 1.26 can crash if two goroutines of one bubble run
-	// such timers at the same moment, so the loops start in turn.
 	ctx, cancel := context.WithCancel(context.Background())
 	n.wg.Go(func() { n.proposer.run(ctx) })
-	synctest.Wait()
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
-	synctest.Wait()
-
 	c.node = n
 	c.stop = func() {
 		cancel()

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -167,7 +166,7 @@ func nodeOnFailingDisk(t *testing.T, cfg Config) (*Node, *failingStore) {
 
 // Requests are held while disk writes fail. After the disk recovers, they are applied exactly once.
 func TestRequestsSurviveADiskThatFailsForAMoment(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())
 		n, disk := nodeOnFailingDisk(t, cfg)
 		defer closeNode(t, n)
@@ -193,7 +192,7 @@ func TestRequestsSurviveADiskThatFailsForAMoment(t *testing.T) {
 }
 
 func TestDiskThatStaysBrokenIsReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())
 		n, disk := nodeOnFailingDisk(t, cfg)
 		defer closeNode(t, n)

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/semtest"
@@ -40,7 +39,7 @@ func TestGuaranteesHoldUnderFaults(t *testing.T) {
 	}
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { underFaults(t, seed) })
+			inBubble(t, func(t *testing.T) { underFaults(t, seed) })
 		})
 	}
 }
