@@ -43,6 +43,22 @@ func TestRedisModePlannedFailoverLosesNoGrant(t *testing.T) {
 	testSentinelFailover(t, func(s *redisd.Sentinels) { startFailover(t, s) })
 }
 
+// A master hangs for longer than the servers wait for a replica. It comes back before the Sentinels name its successor.
+func TestRedisModeMasterThatComesBackLosesNoGrant(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	testSentinelFailover(t, func(s *redisd.Sentinels) {
+		for _, sentinel := range s.Watchers {
+			sentinel.MustDo(t, "SENTINEL", "SET", redisd.Master, "down-after-milliseconds", 4000)
+		}
+		noError(t, s.Servers[0].Pause())
+		testutil.Until(t, "a replica is promoted", func() bool {
+			return s.Servers[1].Field("role") == "master" || s.Servers[2].Field("role") == "master"
+		})
+		noError(t, s.Servers[0].Resume())
+	})
+}
+
 // An upgrade restarts a replica, and then promotes it.
 func TestRedisModeFailoverToRestartedReplicaLosesNoGrant(t *testing.T) {
 	skipIfShort(t)

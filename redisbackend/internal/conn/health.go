@@ -124,6 +124,10 @@ func (m *master) probe() (status, error) {
 	if err := timeCmd.Err(); err != nil {
 		return status{}, err
 	}
+	// A Cluster's master refuses calls for 2 seconds after a restart. That is no silence, or the outage would grow by as much.
+	if c.opts.Target.Mode == Cluster {
+		m.excuseSilence(m.rdb.Options().Addr)
+	}
 	if err := checkResult(checkCmd); err != nil {
 		return status{}, err
 	}

@@ -39,6 +39,8 @@ type master struct {
 	outOfMemory     bool      // as of the last health check that passed
 	awaitedReplicas int       // like status.awaitedReplicas, but keeps its value while the checks fail
 	confirmedAt     time.Time // when that many replicas last confirmed a check's write
+	answeredAt      time.Time // when excuseSilence last ran
+	answeredFrom    string    // the master's address at that time
 }
 
 // newMaster returns a master that fails calls until it gets a healthy status.

@@ -51,6 +51,9 @@ func (m *master) checkReplicas(following int, counter *writeCounter) (inSync int
 	}
 
 	confirmed, err := m.confirmWrite(following, counter)
+	if c.sentinels != nil {
+		m.excuseSilence(c.sentinels.masterAddr())
+	}
 	if confirmed >= m.awaitedReplicas || time.Since(m.confirmedAt) >= replicaGrace {
 		m.awaitedReplicas = confirmed
 		m.confirmedAt = time.Now()
@@ -63,6 +66,18 @@ func (m *master) checkReplicas(following int, counter *writeCounter) (inSync int
 		return following
 	}
 	return m.awaitedReplicas
+}
+
+// excuseSilence takes the time in which the master did not answer out of replicaGrace, apart from one healthInterval. A
+// master that has hung or crashed can come back while a replica is being promoted, and the Sentinels or the Cluster need
+// the grace to say so. A master at a new address gets no more grace, because that would only lengthen the outage.
+func (m *master) excuseSilence(addr string) {
+	silence := time.Since(m.answeredAt)
+	if addr == m.answeredFrom && silence > 2*healthInterval {
+		m.confirmedAt = m.confirmedAt.Add(silence - healthInterval)
+	}
+	m.answeredAt = time.Now()
+	m.answeredFrom = addr
 }
 
 // confirmWrite makes a write, and returns how many of the master's replicas confirm it in time.

@@ -1,8 +1,14 @@
 package conn
 
 import (
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestWaitTimeoutsLeaveMargins(t *testing.T) {
@@ -25,4 +31,68 @@ func TestWaitTimeoutsLeaveMargins(t *testing.T) {
 			t.Errorf("timeout %v: a failed replica can stall calls for %v, want less than %v", timeout, stall, defaultHold)
 		}
 	}
+}
+
+// The master cannot tell a replica that has failed from one that the Cluster has promoted meanwhile.
+func TestSilentClusterMasterKeepsReplicaGrace(t *testing.T) {
+	t.Parallel()
+	server, m := clusterMasterThatLostItsReplica(t)
+
+	must(t, server.Pause())
+	checkHealthFor(m, replicaGrace)
+	must(t, server.Resume())
+
+	testutil.Until(t, "the master is back", m.checkHealth)
+	if got := m.status.Load().awaitedReplicas; got != 1 {
+		t.Fatalf("awaited replicas after the silence: got %d, want 1", got)
+	}
+	checkHealthUntil(t, m, 0)
+}
+
+// A Cluster's master refuses calls after a restart. If the grace began only afterwards, the outage would exceed --hold.
+func TestRefusingClusterMasterUsesUpReplicaGrace(t *testing.T) {
+	t.Parallel()
+	server, m := clusterMasterThatLostItsReplica(t)
+
+	do(t, server, "ACL", "SETUSER", "default", "-fcall")
+	checkHealthFor(m, 2*replicaGrace) // with a margin, because a stall of this machine counts as silence
+	do(t, server, "ACL", "SETUSER", "default", "+fcall")
+
+	testutil.Until(t, "the master is back", m.checkHealth)
+	if got := m.status.Load().awaitedReplicas; got != 0 {
+		t.Errorf("awaited replicas after the refusals: got %d, want 0", got)
+	}
+}
+
+// clusterMasterThatLostItsReplica returns a master that still awaits its dead replica. Only the test checks its health.
+func clusterMasterThatLostItsReplica(t *testing.T) (*redisd.Server, *master) {
+	t.Helper()
+	cluster := redisd.RunCluster(t, "--cluster-replica-no-failover", "yes")
+	server := owner(t, cluster, "a")
+	replica, err := cluster.Replica(server)
+	must(t, err)
+
+	c := open(t, cluster.URL(), shortTimeout)
+	node, err := c.rdb.(*redis.ClusterClient).MasterForKey(t.Context(), "a")
+	must(t, err)
+	m := c.newMaster(node)
+	checkHealthUntil(t, m, 1)
+
+	replica.Kill()
+	return server, m
+}
+
+// checkHealthFor repeats the health check for d, whatever its result.
+func checkHealthFor(m *master, d time.Duration) {
+	for start := time.Now(); time.Since(start) < d; time.Sleep(retryDelay) {
+		m.checkHealth()
+	}
+}
+
+// checkHealthUntil repeats the health check until m is usable and awaits that many replicas.
+func checkHealthUntil(t *testing.T, m *master, replicas int) {
+	t.Helper()
+	testutil.Until(t, fmt.Sprintf("the master awaits %d replicas", replicas), func() bool {
+		return m.checkHealth() && m.status.Load().awaitedReplicas == replicas
+	})
 }

@@ -124,10 +124,16 @@ func (s *sentinels) checkMaster(following, inSync int) error {
 	return nil
 }
 
+// masterAddr returns the address of the master that is in use, or "" before the first connection.
+func (s *sentinels) masterAddr() string {
+	addr, _ := s.hook.masterAddr.Load().(string)
+	return addr
+}
+
 // confirm asks the Sentinels in turn, until one confirms the master.
 func (s *sentinels) confirm() error {
 	s.askedAt = time.Now()
-	master, _ := s.hook.masterAddr.Load().(string)
+	master := s.masterAddr()
 
 	var reasons []string
 	for _, addr := range s.addrs {
