@@ -41,6 +41,7 @@ type master struct {
 	confirmedAt     time.Time // when that many replicas last confirmed a check's write
 	answeredAt      time.Time // when excuseSilence last ran
 	answeredFrom    string    // the master's address at that time
+	wasSilent       bool      // excuseSilence has moved confirmedAt since checkReplicas last set it
 }
 
 // newMaster returns a master that fails calls until it gets a healthy status.

@@ -57,6 +57,7 @@ func (m *master) checkReplicas(following int, counter *writeCounter) (inSync int
 	if confirmed >= m.awaitedReplicas || time.Since(m.confirmedAt) >= replicaGrace {
 		m.awaitedReplicas = confirmed
 		m.confirmedAt = time.Now()
+		m.wasSilent = false
 	}
 
 	if isMisconfiguration(Classify(err)) {
@@ -74,6 +75,12 @@ func (m *master) checkReplicas(following int, counter *writeCounter) (inSync int
 func (m *master) excuseSilence(addr string) {
 	silence := time.Since(m.answeredAt)
 	if addr == m.answeredFrom && silence > 2*healthInterval {
+		// The silence may have begun in the middle of a check, so count it from the last confirmation. Do that only once,
+		// or slow checks would never use up the grace.
+		if !m.wasSilent {
+			silence = time.Since(m.confirmedAt)
+		}
+		m.wasSilent = true
 		m.confirmedAt = m.confirmedAt.Add(silence - healthInterval)
 	}
 	m.answeredAt = time.Now()

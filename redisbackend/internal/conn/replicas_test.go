@@ -3,6 +3,7 @@ package conn
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -30,6 +31,36 @@ func TestWaitTimeoutsLeaveMargins(t *testing.T) {
 		if stall := replicaGrace + check + call + 2*(redisTimer+retryDelay); stall >= defaultHold {
 			t.Errorf("timeout %v: a failed replica can stall calls for %v, want less than %v", timeout, stall, defaultHold)
 		}
+	}
+}
+
+func TestReplicaGraceAfterSilence(t *testing.T) {
+	const silence = 6 * time.Second
+
+	// Each case lists the times between checks that no replica confirms. Only the last check must end the grace.
+	for name, gaps := range map[string][]time.Duration{
+		"no silence":             {healthInterval, healthInterval, healthInterval},
+		"begins between checks":  {silence, healthInterval, healthInterval},
+		"begins during the WAIT": {healthInterval + DefaultTimeout, silence, healthInterval, healthInterval},
+		"every check is slow":    {silence, silence, silence},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := &master{client: &Client{sentinels: &sentinels{hook: &sentinelHook{}}}}
+				m.checkReplicas(0, nil)
+
+				for outage := range 2 {
+					m.awaitedReplicas = 1
+					for i, gap := range gaps {
+						time.Sleep(gap)
+						awaited := m.checkReplicas(0, nil) == 1
+						if want := i < len(gaps)-1; awaited != want {
+							t.Fatalf("outage %d, check %d: the replica is awaited: got %v, want %v", outage, i, awaited, want)
+						}
+					}
+				}
+			})
+		})
 	}
 }
 
