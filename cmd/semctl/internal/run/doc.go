@@ -17,9 +17,23 @@
 // the network or on stderr.
 //
 // A signal for semctl stops the job in the way of systemd's KillMode=mixed. The command gets the signal (job.go). When
-// it has exited, all other processes get the stop signal, and SIGKILL after the grace period. Only then are the permits
-// released. A scope (scope.go) finds those processes in /proc, because few users may create a cgroup. If the command exits
-// by itself and was not killed, the scope shrinks to the command's session, so that a job can start a daemon.
+// it has exited, the other processes get the stop signal, and SIGKILL after the grace period. A scope (scope.go) finds
+// those processes in /proc, because few users may create a cgroup.
+//
+// A job may start a service, so what happens to a process depends on how the command has ended:
+//
+//	process                                 success    failure    killed
+//	in the command's process group          stopped    stopped    stopped
+//	in another group                        stays      stopped    stopped
+//	in another group, and set-user-ID       stays      stays      stopped
+//	in another session                      stays      stays      stopped
+//	another user's, in the command's group  stays      awaited    awaited
+//	another user's, in another group        stays      stays      stays
+//
+// The command counts as killed if semctl has asked it to stop, or if its status is 124 or 129 to 192. Otherwise the
+// processes have a second to detach. "Another user's" means that semctl may not signal the process. The permits are
+// released when the stopped and the awaited processes have exited, but after a success at most zombieTimeout after
+// SIGKILL. The processes that stay run on without a permit.
 //
 // The supervisor cannot act if semctl is stopped or killed, so a second process backs it up. This watchdog
 // (watchdog.go) kills the job when semctl dies. It also kills a job that is still running halfway through the
