@@ -69,6 +69,7 @@ func Open(cfg Config) (*Engine, error) {
 	e.registry = registry{client: e.client.Redis(), keys: env.layout.Registries()}
 	cfg.Metrics.registerGauges(env.waiters.Load, e.Ready)
 	cfg.Metrics.registerLostWrites(e.client.LostWrites)
+	cfg.Metrics.registerAwaitedReplicas(e.client.AwaitedReplicas)
 
 	e.halted, e.halt = context.WithCancel(context.Background())
 	e.background.Go(func() {

@@ -100,6 +100,15 @@ func (m *Metrics) registerLostWrites(count func() int64) {
 	m.factory.NewCounterFunc(opts, func() float64 { return float64(count()) })
 }
 
+// registerAwaitedReplicas registers the number of Redis replicas that must confirm a call.
+func (m *Metrics) registerAwaitedReplicas(count func() int) {
+	opts := prometheus.GaugeOpts{
+		Name: "semserver_redis_awaited_replicas",
+		Help: "Redis replicas that must confirm a request, for the master with the fewest. 0 while Redis is not usable.",
+	}
+	m.factory.NewGaugeFunc(opts, func() float64 { return float64(count()) })
+}
+
 func (m *Metrics) countCall(took time.Duration, requests int) {
 	m.callSeconds.Observe(took.Seconds())
 	m.callRequests.Observe(float64(requests))

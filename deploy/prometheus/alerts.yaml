@@ -118,6 +118,14 @@ groups:
         annotations:
           summary: "The Redis of {{ $labels.job }} has lost acknowledged writes; semaphores may have exceeded their capacity."
 
+      # Nothing says how many replicas there should be, so compare with the last day.
+      - alert: SemserverRedisReplicaMissing
+        expr: max by (job) (max_over_time(semserver_redis_awaited_replicas[1d])) - max by (job) (semserver_redis_awaited_replicas) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Fewer Redis replicas of {{ $labels.job }} are in sync than during the last day, so a failover can lose grants."
+
       - alert: SemserverSemaphoresOmitted
         expr: max by (job) (semserver_semaphore_scrape_omitted) > 0
         for: 15m

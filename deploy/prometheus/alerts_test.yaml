@@ -190,6 +190,20 @@ tests:
           - exp_labels: {severity: critical, job: s}
             exp_annotations: {summary: "The Redis of s has lost acknowledged writes; semaphores may have exceeded their capacity."}
 
+  # A replica restarts in the 10th minute, and fails in the 40th. Server b replaces a later, and never sees that replica.
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_redis_awaited_replicas{job="s",instance="a"}', values: 1x9 0x1 1x27 0x5 stale}
+      - {series: 'semserver_redis_awaited_replicas{job="s",instance="b"}', values: _x44 0x15}
+    alert_rule_test:
+      - {alertname: SemserverRedisReplicaMissing, eval_time: 11m, exp_alerts: []}
+      - {alertname: SemserverRedisReplicaMissing, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverRedisReplicaMissing
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s}
+            exp_annotations: {summary: "Fewer Redis replicas of s are in sync than during the last day, so a failover can lose grants."}
+
   # The clock starts at 0, so 606600 is 7 days after the 30th minute.
   - interval: 1m
     input_series:

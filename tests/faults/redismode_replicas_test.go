@@ -212,6 +212,7 @@ func testBadReplica(t *testing.T, fault string, replicas, minReplicas int) {
 	}
 	s := testserver.StartRedisMode(t, master.URL())
 	awaitReplicasInSync(replicas, s)
+	awaitReplicaGauge(t, s, replicas)
 
 	library, err := client.New(client.Config{Addrs: []string{s.Addr}})
 	noError(t, err)
@@ -246,6 +247,7 @@ func testBadReplica(t *testing.T, fault string, replicas, minReplicas int) {
 	}
 	awaitReplicasInSync(replicas-1, s)
 	l.AwaitGrants(100)
+	awaitReplicaGauge(t, s, replicas-1)
 	wantLogged(t, s, fewerReplicas)
 
 	repair()
@@ -318,6 +320,16 @@ func awaitReplicasInSync(n int, servers ...*testserver.Node) {
 	for _, s := range servers {
 		awaitInfo(s.Dial(), "redis", fmt.Sprintf("redis_awaited_replicas:%d\r\n", n))
 	}
+}
+
+// awaitReplicaGauge waits until the server's metrics show exactly n awaited replicas.
+func awaitReplicaGauge(t *testing.T, s *testserver.Node, n int) {
+	t.Helper()
+	want := fmt.Sprintf("semserver_redis_awaited_replicas %d", n)
+	testutil.Until(t, "the metrics have "+want, func() bool {
+		metrics, err := s.Get("/metrics")
+		return err == nil && strings.Contains(metrics, "\n"+want+"\n")
+	})
 }
 
 // skipIfShort leaves a slow test to the nightly run.
