@@ -37,8 +37,7 @@
 //
 // # Adding a command
 //
-// Add an entry to the table in its cmd_*.go file, or to package command if the backend executes it. Then add a transcript to
-// testdata, and run "make generate".
+// See https://github.com/semserver/semserver/blob/main/CONTRIBUTING.md#adding-a-command.
 //
 // Unstable: the Go API of this package may change in any release.
 package server
