@@ -21,9 +21,9 @@ const (
 	// The leader ticks even if nothing is due. After a restart, the clock continues from the last entry, so the time
 	// since that entry is lost: leases and pauses end that much later, and budgets miss that much refill. Regular ticks
 	// keep the lost time short.
-	minTickInterval  = 5 * time.Millisecond
-	maxTickInterval  = time.Second // while a lease, a wait or a quarantine can end
-	idleTickInterval = time.Minute // otherwise, so that the disks can rest
+	minTickInterval    = 5 * time.Millisecond
+	activeTickInterval = time.Second // while a lease, a wait or a quarantine can end
+	idleTickInterval   = time.Minute // otherwise, so that the disks can rest
 	// termStartRetry is how often a new leader checks on its TermStart entry, and proposes another if that has failed.
 	termStartRetry = 20 * time.Millisecond
 )
@@ -253,7 +253,7 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 func (p *proposer) untilTick(lead *leadership) time.Duration {
 	_, inFlight := p.batcher.Load()
 	if inFlight > 0 {
-		return maxTickInterval // applying the entry wakes the proposer
+		return activeTickInterval // applying the entry wakes the proposer
 	}
 
 	state := p.view()
@@ -269,7 +269,7 @@ func (p *proposer) untilTick(lead *leadership) time.Duration {
 
 	interval := idleTickInterval
 	if state.stats.Expiring > 0 || state.stats.Waiters > 0 || state.stats.Quarantined > 0 {
-		interval = maxTickInterval
+		interval = activeTickInterval
 	}
 	next := p.lastEntry + interval - now
 	if state.hasDeadline {
@@ -277,5 +277,5 @@ func (p *proposer) untilTick(lead *leadership) time.Duration {
 		next = min(next, max(untilDeadline, earliest))
 	}
 	// Wake up regularly to check the version, because the upgrade of the last member does not wake the proposer.
-	return min(next, maxTickInterval)
+	return min(next, activeTickInterval)
 }

@@ -303,7 +303,7 @@ func TestExpiryBacklogIsProcessedAtOnce(t *testing.T) {
 func TestIdleNodeIsReadyAfterReelection(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
 		c.elect()
-		time.Sleep(maxTickInterval)
+		time.Sleep(activeTickInterval)
 		if err := c.node.Ready(); err != nil {
 			t.Errorf("got %v, want that it is ready", err)
 		}

@@ -27,7 +27,7 @@ func TestLeaderSwitchesToANewVersionWithoutTraffic(t *testing.T) {
 	withMembersAt(t, func(t *testing.T, c *fakeRaft, members *atomic.Int64) {
 		c.hold()
 		members.Store(fsm.NewestVersion + 1)
-		time.Sleep(2 * maxTickInterval)
+		time.Sleep(2 * activeTickInterval)
 		entry := c.next()
 		if got, want := versionOf(entry), fsm.NewestVersion+1; got != want {
 			t.Errorf("got version %d, want %d", got, want)
