@@ -11,7 +11,7 @@ import (
 
 // ServeRPC answers the requests on a connection with purpose [transport.RPC] and closes the connection.
 func (m *Manager) ServeRPC(conn net.Conn, from transport.Peer) {
-	transport.ServeCall(conn, probeTimeout, func(ctx context.Context, body json.RawMessage) (any, error) {
+	transport.ServeCalls(conn, probeTimeout, func(ctx context.Context, body json.RawMessage) (any, error) {
 		return m.serve(ctx, from, body)
 	})
 }

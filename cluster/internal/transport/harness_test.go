@@ -80,7 +80,7 @@ func (n *node) newHandler(name string) Handler {
 		},
 		Handle: map[Purpose]func(net.Conn, Peer){
 			Forward: n.echo,
-			RPC:     func(c net.Conn, peer Peer) { ServeCall(c, timeout, answer) },
+			RPC:     func(c net.Conn, peer Peer) { ServeCalls(c, timeout, answer) },
 		},
 	}
 }

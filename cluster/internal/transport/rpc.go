@@ -129,9 +129,9 @@ func exchange(c net.Conn, request any) (message, error) {
 	return readMessage(c)
 }
 
-// ServeCall serves each call on a connection with the purpose RPC, and closes the connection. The timeout limits reading
+// ServeCalls serves each call on a connection with the purpose RPC, and closes the connection. The timeout limits reading
 // the first request, and writing a response. The context of handle is canceled when the caller disconnects.
-func ServeCall(c net.Conn, timeout time.Duration, handle func(ctx context.Context, request json.RawMessage) (any, error)) {
+func ServeCalls(c net.Conn, timeout time.Duration, handle func(ctx context.Context, request json.RawMessage) (any, error)) {
 	// The deferred Close must run before the deferred Wait, because closing the connection ends the reader.
 	var reader sync.WaitGroup
 	defer reader.Wait()

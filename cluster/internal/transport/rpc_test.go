@@ -162,7 +162,7 @@ func TestHandlerIsCanceledOnDisconnect(t *testing.T) {
 			a, b := start(t, "a", Config{Security: security}), open(t, "b", Config{Security: security})
 			asked, ended := make(chan struct{}), make(chan error, 1)
 			b.callbacks.Handle[RPC] = func(c net.Conn, _ Peer) {
-				ServeCall(c, timeout, func(ctx context.Context, text json.RawMessage) (any, error) {
+				ServeCalls(c, timeout, func(ctx context.Context, text json.RawMessage) (any, error) {
 					close(asked)
 					_, err := answer(ctx, text)
 					ended <- err
