@@ -31,8 +31,8 @@ end
 
 -- max_permits returns the most permits that a request may ask for, given the result of Capacity.of. A lower CAPACITY of
 -- a holder is no reason to reject it, because it can wait until that holder has left.
-local function max_permits(number)
-  return number > 0 and number or Sem.capacity
+local function max_permits(requested)
+  return requested > 0 and requested or Sem.capacity
 end
 
 -- create_semaphore creates the semaphore for a request, or returns an error message. It checks the request against the
@@ -191,8 +191,8 @@ local function count_grantable(request)
   return 1 + Holders.count_new(Call.members, request.index + 1, last)
 end
 
--- grant_now grants without queueing. number is the result of Capacity.of, and limit that of Capacity.limit.
-local function grant_now(request, earlier, number, limit)
+-- grant_now grants without queueing. requested is the result of Capacity.of, and limit that of Capacity.limit.
+local function grant_now(request, earlier, requested, limit)
   if Call.out_of_memory then
     return 'error', Errors.OUT_OF_MEMORY
   end
@@ -207,7 +207,7 @@ local function grant_now(request, earlier, number, limit)
   local terms = {
     permits = request.permits,
     cost = request.cost or 1,
-    capacity = number,
+    capacity = requested,
     lease_ms = request.lease_ms,
     origin = Record.IMMEDIATE,
   }
@@ -347,13 +347,13 @@ function Acquire.acquire(request)
     end
   end
 
-  local number = Capacity.of(request)
-  if number > 0 and number ~= Sem.capacity then
-    if number > Limits.MAX_CAPACITY then
-      return 'error', string.format(Errors.CAPACITY_LIMIT, Limits.MAX_CAPACITY, number)
+  local requested = Capacity.of(request)
+  if requested > 0 and requested ~= Sem.capacity then
+    if requested > Limits.MAX_CAPACITY then
+      return 'error', string.format(Errors.CAPACITY_LIMIT, Limits.MAX_CAPACITY, requested)
     end
     if not Housekeeping.has_expired then
-      -- Housekeeping has skipped that because enough permits are free, but it did not know this number.
+      -- Housekeeping has skipped that because enough permits are free, but it did not know the requested capacity.
       Holders.store()
       Housekeeping.expire_grants()
     end
@@ -362,7 +362,7 @@ function Acquire.acquire(request)
     Capacity.settle() -- the holder's own grant may have just expired
   end
 
-  message = Leases.request_error(request.lease_ms) or Permits.size_error(request.permits, max_permits(number))
+  message = Leases.request_error(request.lease_ms) or Permits.size_error(request.permits, max_permits(requested))
   if request.cost and not message then
     message = Throttle.cost_error(request.cost, Sem.budget)
   end
@@ -370,9 +370,9 @@ function Acquire.acquire(request)
     return 'error', message
   end
 
-  local limit = Capacity.limit(number)
+  local limit = Capacity.limit(requested)
   if Permits.fit(request.permits, limit) and Throttle.is_open() and is_next(request, earlier) then
-    return grant_now(request, earlier, number, limit)
+    return grant_now(request, earlier, requested, limit)
   end
   if request.wait_ms then
     return wait(request, earlier)
