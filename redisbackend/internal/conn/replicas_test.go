@@ -2,6 +2,7 @@ package conn
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,28 @@ func TestWaitTimeoutsLeaveMargins(t *testing.T) {
 			t.Errorf("timeout %v: a failed replica can stall calls for %v, want less than %v", timeout, stall, defaultHold)
 		}
 	}
+}
+
+// A failover may promote the one replica that lacks the call.
+func TestCallNeedsEveryAwaitedReplica(t *testing.T) {
+	t.Parallel()
+	server, c := openServer(t, "--repl-diskless-sync-delay", "0")
+	host, port, _ := strings.Cut(server.Addr, ":")
+	redisd.Run(t, "--replicaof", host, port)
+	replica := redisd.Run(t, "--replicaof", host, port)
+
+	// Only the test checks this master's health, so the grace cannot end on a slow machine.
+	m := c.newMaster(c.fallback.rdb)
+	checkHealthUntil(t, m, 2)
+	send := func() error {
+		call := incr("n")
+		m.send(t.Context(), []Call{call})
+		return <-call.done
+	}
+	testutil.Await(t, send)
+
+	replica.Kill()
+	wantOutcome(t, send(), "unknown", errUnconfirmed.Error())
 }
 
 func TestReplicaGraceAfterSilence(t *testing.T) {
