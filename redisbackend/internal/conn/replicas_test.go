@@ -87,6 +87,23 @@ func TestReplicaGraceAfterSilence(t *testing.T) {
 	}
 }
 
+func TestMasterAtNewAddressGetsNoMoreGrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hook := &sentinelHook{}
+		m := &master{client: &Client{sentinels: &sentinels{hook: hook}}}
+		hook.masterAddr.Store("old:6379")
+		m.checkReplicas(0, nil)
+		m.awaitedReplicas = 1
+
+		time.Sleep(replicaGrace)
+		hook.masterAddr.Store("new:6379")
+
+		if got := m.checkReplicas(0, nil); got != 0 {
+			t.Errorf("awaited replicas after a failover: got %d, want 0", got)
+		}
+	})
+}
+
 // The master cannot tell a replica that has failed from one that the Cluster has promoted meanwhile.
 func TestSilentClusterMasterKeepsReplicaGrace(t *testing.T) {
 	t.Parallel()
