@@ -104,13 +104,15 @@ func (c *Client) connect(network, addr string) (net.Conn, error) {
 	return (&tls.Dialer{Config: config}).DialContext(ctx, network, addr)
 }
 
-// disconnect closes all connections. go-redis notices that before it uses them again, and dials new ones.
-func (c *Client) disconnect() {
+// disconnect closes all connections to addr. go-redis notices that before it uses them again, and dials new ones.
+func (c *Client) disconnect(addr string) {
 	c.socketsMu.Lock()
 	sockets := slices.Collect(maps.Keys(c.sockets))
 	c.socketsMu.Unlock()
 	for _, s := range sockets {
-		_ = s.Close()
+		if s.addr == addr {
+			_ = s.Close()
+		}
 	}
 }
 

@@ -71,7 +71,7 @@ func (m *master) checkHealth() bool {
 	// Sentinels and a Cluster announce the new master instead.
 	isReplica := errors.Is(err, errReplica) || isReply(err, "READONLY ")
 	if isReplica && m.client.opts.Target.Mode == Standalone {
-		m.client.disconnect()
+		m.client.disconnect(m.rdb.Options().Addr)
 	}
 	return false
 }

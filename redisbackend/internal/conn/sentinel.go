@@ -55,7 +55,7 @@ func (c *Client) openSentinel() {
 type sentinelHook struct {
 	handshakeHook
 	passwordFile string
-	masterAddr   atomic.Value // a string: where the latest connection to a master leads
+	masterAddr   atomic.Value // a string: where all open connections to a master lead
 
 	mu   sync.RWMutex // guards opts.SentinelPassword, which go-redis reads while it dials
 	opts *redis.FailoverOptions
@@ -71,7 +71,12 @@ func (h *sentinelHook) DialHook(next redis.DialHook) redis.DialHook {
 			conn = failedConn{fmt.Errorf("%w: %w", ErrSentinel, notSent(err))}
 		}
 		if s, connected := conn.(*socket); connected {
-			h.masterAddr.Store(s.addr)
+			// go-redis closes its connections to a replaced master, but misses one that it is still dialing. Calls would
+			// keep using that one, while the Sentinels confirm the new address.
+			previous, known := h.masterAddr.Swap(s.addr).(string)
+			if known && previous != s.addr {
+				s.client.disconnect(previous)
+			}
 		}
 		return conn, nil
 	}

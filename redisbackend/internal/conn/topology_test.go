@@ -2,9 +2,12 @@ package conn
 
 import (
 	"errors"
+	"net"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -78,6 +81,31 @@ func TestFailedSentinelIsReplaced(t *testing.T) {
 			}
 			awaitMaster(t, c, "n", next)
 		})
+	}
+}
+
+// These connections are in no pool of go-redis, like one that it is dialing at the moment of a failover.
+func TestNewMasterEndsConnectionsToOldMaster(t *testing.T) {
+	t.Parallel()
+	old, c := openServer(t)
+	hook := &sentinelHook{opts: &redis.FailoverOptions{}}
+	dial := func(s *redisd.Server) net.Conn {
+		conn, err := hook.DialHook(c.dial)(t.Context(), "tcp", s.Addr)
+		must(t, err)
+		return conn
+	}
+	ping := func(conn net.Conn) error {
+		_, err := conn.Write([]byte("PING\r\n"))
+		return err
+	}
+
+	first := dial(old)
+	must(t, ping(dial(old)))
+	must(t, ping(first))
+
+	must(t, ping(dial(redisd.Run(t))))
+	if err := ping(first); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("write to the old master: got %v, want %v", err, net.ErrClosed)
 	}
 }
 
