@@ -95,10 +95,13 @@ func TestRedisModeNeedsExactlyTheDocumentedCommands(t *testing.T) {
 
 	t.Run("with all others removed", func(t *testing.T) {
 		var others []string
-		for _, name := range redisd.Run(t).MustDo(t, "COMMAND", "LIST").([]any) {
-			command := strings.ToUpper(name.(string))
-			isSubcommand := strings.Contains(command, "|")
-			if !isSubcommand && !slices.Contains(needed, command) {
+		for _, entry := range redisd.Run(t).MustDo(t, "COMMAND").([]any) {
+			info := entry.([]any) // name, arity, flags, …
+			command := strings.ToUpper(info[0].(string))
+
+			// Redis refuses to rename the command of a module, such as VCARD in Redis 8.
+			fromModule := slices.Contains(info[2].([]any), any(resptest.Simple("module")))
+			if !fromModule && !slices.Contains(needed, command) {
 				others = append(others, command)
 			}
 		}

@@ -65,16 +65,17 @@ func TestServerGivesRedisCLICompletionsAndHints(t *testing.T) {
 	for _, flags := range []string{"", "-3"} {
 		cli := startRedisCLI(t, n, flags)
 
-		cli.Press("sem.a", "Tab")
+		// redis-cli 8.8 shows a hint only after the space.
+		cli.Press("sem.a", "Tab", "Space")
 		cli.Await("> " + hint)
-		cli.Press(" pool")
+		cli.Press("pool")
 		cli.Await("> SEM.ACQUIRE pool ", "[HOLDER id]")
 		cli.Press(" CAPACITY 1 HOLDER me", "Enter")
 		cli.Await(`1) "me"`, "(integer) 0")
 		cli.awaitPrompt()
 
 		// Subcommands are completed too, and the help comes from the server.
-		cli.Press("SEM.NODE TR", "Tab")
+		cli.Press("SEM.NODE TR", "Tab", "Space")
 		cli.Await("> SEM.NODE TRANSFER [node]")
 		cli.Press("C-u")
 		cli.awaitPrompt()
