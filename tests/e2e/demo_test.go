@@ -113,9 +113,13 @@ func demoCtrlCInATerminal(t *testing.T) {
 	cmd := newDemo(t, "-pods", "70")
 	term := terminal.New(t, os.Environ())
 	setTempDir := cmd.Env[len(cmd.Env)-1] // see newDemo
+	run := "env"
+	for _, word := range append([]string{setTempDir}, cmd.Args...) {
+		run += " '" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	}
 
 	// The shell survives Ctrl-C, and then keeps the window open.
-	term.Start(80, 40, "trap : INT; "+setTempDir+" "+strings.Join(cmd.Args, " ")+"; echo status $?; read line")
+	term.Start(80, 40, "trap : INT; "+run+"; echo status $?; read line")
 	term.Await("2. With semserver", "waiting")
 
 	term.Press("C-c")
