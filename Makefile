@@ -121,6 +121,14 @@ test-valkey: ## Run the suites of Redis mode on Valkey (needs micromamba)
 	  GOGC=400 $(GO_TEST) -count=1 -p 4 -parallel 8 ./redisbackend/... $(ARGS); \
 	  $(GO_TEST) -count=1 -parallel 4 -run RedisMode ./tests/e2e ./tests/faults $(ARGS)
 
+# Only a PATH on make's command line comes before .cache/bin, which may have another Redis.
+.PHONY: test-redis8
+test-redis8: ## Run "make test" on Redis 8 (needs micromamba)
+	@tools/install-pinned redis8
+	redis8=$$(readlink .cache/bin/redis8); export PATH=$$(dirname "$$redis8"):$$PATH; \
+	  redis-server --version | grep v=8; \
+	  $(MAKE) test PATH="$$PATH"
+
 .PHONY: test-console
 test-console: build redis internal/httpapi/console/node_modules tests/e2e/console/node_modules ## Test the web console in Chromium
 	@tools/install "$${CHROMIUM:-chromium}"
