@@ -3,12 +3,15 @@ package faults
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/redismode"
 	"github.com/semserver/semserver/internal/testing/resptest"
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -16,6 +19,7 @@ func TestRedisModeRequestsFailWhileRedisIsDown(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t, redisd.Durable()...)
 	lock := newHeldLock(t, r.URL())
+	waiters := queueLibraryWaiters(t, lock.server, "jobs")
 	const ready = "semserver_ready:1\r\nsemserver_unready_reason:\r\n"
 	awaitInfo(lock.holder, "server", ready)
 	r.Kill()
@@ -31,12 +35,42 @@ func TestRedisModeRequestsFailWhileRedisIsDown(t *testing.T) {
 		{"SEM.SCAN", 0},
 	})
 	lock.holder.Want("PONG", "PING")
+	time.Sleep(time.Second) // for the libraries to hang up, and the server to give up on their waits
 
 	noError(t, r.Start())
 	awaitInfo(lock.holder, "server", ready)
+	lock.holder.AwaitQueue("jobs", waiters...)
 	lock.handOver()
 	wantError(lock.holder, "NOSEM", "SEM.INFO", "other")
 	redismode.AwaitPermits(t, r, 1, 0)
+}
+
+// queueLibraryWaiters queues three waiters that use the Go library with its defaults, and so reconnect in an outage. A
+// plain client waits behind them, and stays connected. It returns the four holders, in the order of the queue.
+func queueLibraryWaiters(t *testing.T, s *testserver.Node, key string) []string {
+	t.Helper()
+	c := s.Dial()
+	c.Acquire(key, "CAPACITY", 1, "LEASE", forever)
+
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	for i := range 3 {
+		library, err := client.New(client.Config{Addrs: []string{s.Addr}})
+		noError(t, err)
+		wg.Go(func() {
+			defer library.Close()
+			_, err := library.Acquire(t.Context(), key)
+			if t.Context().Err() == nil {
+				t.Errorf("waiter %d has stopped waiting: %v", i, err)
+			}
+		})
+		testutil.Until(t, "the library's waiter is queued", func() bool { return len(c.Waiters(key)) > i })
+	}
+
+	holders := append(c.Waiters(key), "plain")
+	s.Dial().MustSend("SEM.ACQUIRE", key, "HOLDER", "plain", "WAIT", forever)
+	c.AwaitQueue(key, holders...)
+	return holders
 }
 
 // wantClusterDown runs commands that must fail with CLUSTERDOWN. They run concurrently, as each takes --hold.
