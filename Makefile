@@ -101,7 +101,7 @@ test-java: build ## sdk/java: one library's own tests and lint (also test-python
 ##@ More: other parts
 
 .PHONY: test-python
-test-python: build ## Lint and type-check the Python library, and test it on python3 and on 3.13 (ARGS='-k gevent')
+test-python: build ## Lint and type-check the Python library, and test it on python3 and on 3.15 (ARGS='-k gevent')
 	sdk/python/tests/run $(ARGS)
 
 .PHONY: test-typescript
