@@ -43,6 +43,22 @@ def test_default_client_reads_the_environment_at_the_first_call(run_script):
     run_script(code)
 
 
+def test_function_of_the_main_script_survives_pickling(run_script):
+    code = """
+        import cloudpickle  # what Dask and joblib use; it copies such a function, including its decorator
+
+        @semserver.permit(NAME)
+        def job():
+            with semserver.Client() as client:
+                return len(list(client.holders(NAME)))
+
+        copy = cloudpickle.loads(cloudpickle.dumps(job))
+        assert copy is not job
+        assert copy() == 1
+    """
+    run_script(code)
+
+
 def test_function_that_hides_a_coroutine_is_rejected(client, sem):
     job = client.permit(sem.name)(lambda: asyncio.sleep(0))
     with pytest.raises(TypeError, match="coroutine"):
