@@ -43,6 +43,29 @@ def test_default_client_reads_the_environment_at_the_first_call(run_script):
     run_script(code)
 
 
+def test_interrupt_in_the_last_operator_releases_the_permit(run_script, sem):
+    code = """
+        import _thread, signal
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+
+        class Matrix:
+            # Like numpy's operator, this is C code that returns with the signal still pending.
+            __matmul__ = staticmethod(_thread.interrupt_main)
+
+        @semserver.permit(NAME)
+        def job():
+            return Matrix() @ signal.SIGINT
+
+        try:
+            job()
+            sys.exit("not interrupted")
+        except KeyboardInterrupt:
+            pass
+    """
+    run_script(code)
+    assert sem.state() == (0, 0)
+
+
 def test_function_of_the_main_script_survives_pickling(run_script):
     code = """
         import cloudpickle  # what Dask and joblib use; it copies such a function, including its decorator
