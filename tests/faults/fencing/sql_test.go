@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -32,6 +33,15 @@ func TestClaimsAboutPostgreSQL(t *testing.T) {
 		wantCheck(t, conn, "'{1}'", "101", "rejected")
 		wantCheck(t, conn, "'{1,2}'", "109", "rejected")
 		wantCheck(t, conn, "'{2}'", "102", "accepted") // the rejected check has not raised slot 2
+	})
+
+	// The TypeScript library reports the slots 0, 1 and 2 like this. As a list, it would leave out slot 1.
+	t.Run("ranges", func(t *testing.T) {
+		conn := connect(t, server.setUp(t))
+		_, err := conn.ExecContext(t.Context(), "SELECT check_token('report', '{{0,2}}', 110)")
+		if err == nil || !strings.Contains(err.Error(), "got the ranges {{0,2}}") || errorCode(err) == codeStale {
+			t.Errorf("got %v, want an error that names the ranges, and is not %s", err, codeStale)
+		}
 	})
 
 	t.Run("no permit", func(t *testing.T) {
