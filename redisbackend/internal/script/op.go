@@ -32,7 +32,7 @@ type Leave struct {
 type Revoke struct {
 	Holder string
 	Ticket uint64
-	// Arrival is that of the grant. Unless it is 0, the holder keeps its position, as after a Leave.
+	// Arrival is that of the grant or the waiter. Unless it is 0, the holder keeps its position, as after a Leave.
 	Arrival uint64
 }
 
