@@ -43,8 +43,9 @@ def test_default_client_reads_the_environment_at_the_first_call(run_script):
     run_script(code)
 
 
-def test_interrupt_in_the_last_operator_releases_the_permit(run_script, sem):
-    code = """
+@pytest.mark.parametrize("ending", ["", "[0]"], ids=["returns", "raises"])
+def test_interrupt_in_the_last_operator_releases_the_permit(run_script, sem, ending):
+    code = f"""
         import _thread, signal
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
@@ -54,7 +55,7 @@ def test_interrupt_in_the_last_operator_releases_the_permit(run_script, sem):
 
         @semserver.permit(NAME)
         def job():
-            return Matrix() @ signal.SIGINT
+            return (Matrix() @ signal.SIGINT){ending}
 
         try:
             job()
