@@ -46,7 +46,7 @@ func TestReloadAppliesTheLogLevelAndNamesTheOtherChanges(t *testing.T) {
 func TestReloadOfAnInvalidFileChangesNothing(t *testing.T) {
 	file := writeFile(t, "")
 	cfg, _ := mustLoad(t, "--config="+file)
-	for _, mistake := range []string{"hold: 5", "hlod: 5s", "[", "max-buffer-bytes: 1", "redis: hunter2"} {
+	for _, mistake := range []string{"hold: 5", "hlod: 5s", "[", "max-buffer-bytes: 1", "redis: hunter2", "join: redis://:hunter2@h"} {
 		log := reloadWith(t, newApp(cfg), file, "log-level: debug\n"+mistake, `level=ERROR msg="configuration not reloaded`)
 		equal(t, mistake, cfg.level.Level(), slog.LevelInfo)
 		equal(t, "password in the log", strings.Contains(log, "hunter2"), false)
