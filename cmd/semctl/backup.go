@@ -131,7 +131,8 @@ func writeAtomically(path string, write func(io.Writer) error) error {
 		err = failure.Err // the temporary name would only confuse
 	}
 	if err != nil {
-		return fmt.Errorf("create a file in %s: %w", dir, err)
+		// If path is a URL by mistake, dir has lost the "://" by which reportError finds a password.
+		return fmt.Errorf("create a file in the directory of %s: %w", path, err)
 	}
 	defer func() {
 		// After a success, the file is already closed and renamed. After a failure, the first error is the one to report.
