@@ -21,7 +21,7 @@ type Config struct {
 	Hold time.Duration
 	// ReconcileEvery is how often the reconciler starts a pass, unless one is still running.
 	ReconcileEvery time.Duration
-	// ReconcileGrace is how long a semaphore must stay untouched before the reconciler restores missing permits.
+	// ReconcileGrace is how long the List of free permits must stay untouched before the reconciler restores missing ones.
 	ReconcileGrace time.Duration
 	// Expired is called for each lease that a call of this server finds expired. It must not block.
 	Expired func(semaphore.Expiry)

@@ -127,6 +127,6 @@ func (c *config) redisFlags() *pflag.FlagSet {
 	f.Var(duration(&r.Redis.Timeout), "redis-timeout", "Timeout for connecting to Redis and for each reply")
 	f.BoolVar(&r.Redis.IgnoreReplicas, "redis-ignore-replicas", false, "Answer before Redis's replicas have a grant; faster, but a failover can then exceed a limit")
 	testFlag(f, duration(&r.ReconcileEvery), "reconcile-every", "Interval between checks for lost permits")
-	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore must stay unchanged before its lost permits are restored")
+	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore's List of free permits must stay unchanged before its lost permits are restored")
 	return f
 }

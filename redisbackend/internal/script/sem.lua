@@ -8,7 +8,8 @@
 --
 -- So a call does not pay for a queue, a throttle or any other feature that the semaphore does not use.
 --
--- The other fields of the Hash repeat the capacity and the settings as text, for operators. The library never reads them.
+-- The other fields of the Hash repeat the capacity and the settings as text, for operators and the reconciler. The
+-- library never reads them.
 --
 -- A deleted semaphore leaves a tombstone for a while. It keeps last_token and revision, so that both keep increasing
 -- if the semaphore is created again. A lost semaphore leaves only recovery_ends_at; see Lifecycle.clean_up_lost.

@@ -1,0 +1,180 @@
+package redisbackend
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	metrics "github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// graceSteps is a hook of the reconciler's Redis client. It acts at fixed points of the grace period, however slow the
+// machine is. Each point is a command, such as "zcard 1" for the first ZCARD, and its action follows that command.
+type graceSteps struct {
+	actions map[string]func()
+	seen    map[string]int
+}
+
+const (
+	inFirstHalf  = "watch 1"
+	inSecondHalf = "zcard 1"
+	atLastMoment = "zcard 2"
+)
+
+func (graceSteps) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (graceSteps) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (g graceSteps) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, command redis.Cmder) error {
+		err := next(ctx, command)
+
+		g.seen[command.Name()]++
+		point := fmt.Sprint(command.Name(), " ", g.seen[command.Name()])
+		if action, ok := g.actions[point]; ok {
+			delete(g.actions, point)
+			action()
+		}
+		return err
+	}
+}
+
+// shortfall is a semaphore k with capacity 3 and no free permit. "ours" holds one permit, and the raw client "raw"
+// another. A second raw client has popped the last permit, and has not sent its ZADD.
+type shortfall struct {
+	t      *testing.T
+	redis  *redisd.Server
+	engine *Engine
+}
+
+func newShortfall(t *testing.T) *shortfall {
+	r := redisd.Run(t)
+	e := open(t, r.URL(), func(c *Config) {
+		c.ReconcileEvery = time.Hour
+		c.ReconcileGrace = 100 * time.Millisecond
+		c.Metrics = NewMetrics(nil)
+	})
+	s := &shortfall{t: t, redis: r, engine: e}
+
+	s.do(semaphore.Create{Key: "k", Capacity: 3})
+	s.acquire("ours", 1)
+	r.MustDo(t, "RPOP", "sem:k:permits", 2)
+	s.zadd("raw")
+	return s
+}
+
+func (s *shortfall) do(request semaphore.Request) {
+	if reply := one(s.engine, request); reply.Err != nil {
+		s.t.Fatalf("%+v: %v", request, reply.Err)
+	}
+}
+
+// acquire returns as soon as the holder has its permits or is in the queue.
+func (s *shortfall) acquire(holder string, permits int64) {
+	s.do(semaphore.Acquire{Key: "k", Holder: holder, Permits: permits, Lease: time.Hour, Wait: time.Hour})
+}
+
+func (s *shortfall) release(holder string) { s.do(semaphore.Release{Key: "k", Holder: holder}) }
+
+func (s *shortfall) renew() { s.do(semaphore.Renew{Key: "k", Holder: "ours", Lease: 2 * time.Hour}) }
+
+func (s *shortfall) zadd(holder string) {
+	s.redis.MustDo(s.t, "ZADD", "sem:k:holders", time.Now().Add(time.Hour).UnixMilli(), holder)
+}
+
+// zrem is the first half of a release in two commands.
+func (s *shortfall) zrem(holder string) { s.redis.MustDo(s.t, "ZREM", "sem:k:holders", holder) }
+
+// restore runs one grace period with the actions, and checks how many permits the reconciler has restored.
+func (s *shortfall) restore(want float64, actions map[string]func()) {
+	s.t.Helper()
+	client := redis.NewClient(&redis.Options{Addr: s.redis.Addr})
+	defer client.Close()
+	client.AddHook(graceSteps{actions: actions, seen: map[string]int{}})
+
+	if err := newReconciler(s.engine.env, client, s.engine.workers).restore(s.t.Context(), "k"); err != nil {
+		s.t.Fatal(err)
+	}
+	if got := metrics.ToFloat64(s.engine.env.Metrics.reconciled); got != want {
+		s.t.Errorf("restored %v permits, want %v", got, want)
+	}
+	for point := range actions {
+		s.t.Errorf("the reconciler has not sent %q", point)
+	}
+}
+
+func TestReconcilerRestoresALostPermit(t *testing.T) {
+	t.Parallel()
+	t.Run("beside renewals", func(t *testing.T) {
+		s := newShortfall(t)
+		s.restore(1, map[string]func(){inFirstHalf: s.renew, inSecondHalf: s.renew})
+	})
+
+	t.Run("while permits go straight to waiters", func(t *testing.T) {
+		s := newShortfall(t)
+		s.acquire("first", 1)
+		s.acquire("second", 1)
+		s.restore(1, map[string]func(){
+			inFirstHalf:  func() { s.release("ours") },
+			inSecondHalf: func() { s.release("first") },
+		})
+	})
+}
+
+func TestReconcilerInventsNoPermit(t *testing.T) {
+	t.Parallel()
+	t.Run("if a permit has passed through the List", func(t *testing.T) {
+		s := newShortfall(t)
+		s.zadd("slow")
+		s.restore(0, map[string]func(){inFirstHalf: func() {
+			s.release("ours")
+			s.redis.MustDo(t, "RPOP", "sem:k:permits")
+		}})
+	})
+
+	t.Run("if one client is first before its ZADD, and then after its ZREM", func(t *testing.T) {
+		s := newShortfall(t)
+		s.restore(0, map[string]func(){
+			inFirstHalf:  func() { s.zadd("slow") },
+			inSecondHalf: func() { s.zrem("slow") },
+		})
+	})
+
+	t.Run("for a ZREM after the last count", func(t *testing.T) {
+		s := newShortfall(t)
+		s.zadd("slow")
+		s.restore(0, map[string]func(){atLastMoment: func() { s.zrem("raw") }})
+	})
+
+	t.Run("if a higher capacity hides a ZREM", func(t *testing.T) {
+		s := newShortfall(t)
+		s.zadd("slow")
+		s.acquire("waiter", 1)
+		s.restore(0, map[string]func(){inSecondHalf: func() {
+			s.do(semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(4)})
+			s.zrem("raw")
+		}})
+	})
+
+	t.Run("if the grant of a reserved permit hides a ZREM", func(t *testing.T) {
+		s := newShortfall(t)
+		s.acquire("waiter", 2)
+		s.redis.MustDo(t, "RPUSH", "sem:k:reserved", 1) // the last permit went here, and not to a raw client
+		s.restore(0, map[string]func(){inSecondHalf: func() {
+			s.release("ours")
+			s.zrem("raw")
+		}})
+	})
+
+	t.Run("for a deleted semaphore", func(t *testing.T) {
+		s := newShortfall(t)
+		s.restore(0, map[string]func(){inFirstHalf: func() { s.do(semaphore.Delete{Key: "k", Force: true}) }})
+	})
+}
