@@ -50,6 +50,7 @@ func (g graceSteps) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 // another. A second raw client has popped the last permit, and has not sent its ZADD.
 type shortfall struct {
 	t      *testing.T
+	ctx    context.Context // of the reconciler
 	redis  *redisd.Server
 	engine *Engine
 }
@@ -61,7 +62,7 @@ func newShortfall(t *testing.T) *shortfall {
 		c.ReconcileGrace = 100 * time.Millisecond
 		c.Metrics = NewMetrics(nil)
 	})
-	s := &shortfall{t: t, redis: r, engine: e}
+	s := &shortfall{t: t, ctx: t.Context(), redis: r, engine: e}
 
 	s.do(semaphore.Create{Key: "k", Capacity: 3})
 	s.acquire("ours", 1)
@@ -99,7 +100,8 @@ func (s *shortfall) restore(want float64, actions map[string]func()) {
 	defer client.Close()
 	client.AddHook(graceSteps{actions: actions, seen: map[string]int{}})
 
-	if err := newReconciler(s.engine.env, client, s.engine.workers).restore(s.t.Context(), "k"); err != nil {
+	err := newReconciler(s.engine.env, client, s.engine.workers).restore(s.ctx, "k")
+	if err != nil && s.ctx.Err() == nil {
 		s.t.Fatal(err)
 	}
 	if got := metrics.ToFloat64(s.engine.env.Metrics.reconciled); got != want {
@@ -171,6 +173,14 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 			s.release("ours")
 			s.zrem("raw")
 		}})
+	})
+
+	t.Run("if the server stops", func(t *testing.T) {
+		s := newShortfall(t)
+		ctx, halt := context.WithCancel(t.Context())
+		defer halt()
+		s.ctx = ctx
+		s.restore(0, map[string]func(){inSecondHalf: halt})
 	})
 
 	t.Run("for a deleted semaphore", func(t *testing.T) {
