@@ -126,6 +126,15 @@ groups:
         annotations:
           summary: "Fewer Redis replicas of {{ $labels.job }} are in sync than during the last day, so a failover can lose grants."
 
+      # A permit also looks missing while a healthy raw client is between BRPOP and ZADD. So every scrape of every server
+      # must show a shortfall, and not just those that an evaluation happens to see.
+      - alert: SemserverPermitsMissing
+        expr: min by (job, semaphore) (min_over_time(semserver_semaphore_permits_missing[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Semaphore {{ $labels.semaphore }} lacks {{ $value }} of its permits, which are neither free nor held."
+
       - alert: SemserverSemaphoresOmitted
         expr: max by (job) (semserver_semaphore_scrape_omitted) > 0
         for: 15m

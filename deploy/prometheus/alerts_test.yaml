@@ -204,6 +204,25 @@ tests:
           - exp_labels: {severity: warning, job: s}
             exp_annotations: {summary: "Fewer Redis replicas of s are in sync than during the last day, so a failover can lose grants."}
 
+  # Raw clients keep all three semaphores busy, but only api loses permits. Server a sees a shortfall of db at every full
+  # minute, when the rule is evaluated, and one of jobs all the time.
+  - interval: 30s
+    input_series:
+      - {series: 'semserver_semaphore_permits_missing{job="s",instance="a",semaphore="api"}', values: 0x40 1x8 0x10 2x60}
+      - {series: 'semserver_semaphore_permits_missing{job="s",instance="b",semaphore="api"}', values: 0x40 1x8 0x10 3x60}
+      - {series: 'semserver_semaphore_permits_missing{job="s",instance="a",semaphore="db"}', values: 1x8 0 1x8 0 1x8 0 1x8 0 1x8 0 1x8 0 1x8 0}
+      - {series: 'semserver_semaphore_permits_missing{job="s",instance="a",semaphore="jobs"}', values: 1x120}
+      - {series: 'semserver_semaphore_permits_missing{job="s",instance="b",semaphore="jobs"}', values: 0x120}
+    alert_rule_test:
+      - {alertname: SemserverPermitsMissing, eval_time: 4m, exp_alerts: []}
+      - {alertname: SemserverPermitsMissing, eval_time: 24m, exp_alerts: []}
+      - {alertname: SemserverPermitsMissing, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverPermitsMissing
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, semaphore: api}
+            exp_annotations: {summary: "Semaphore api lacks 2 of its permits, which are neither free nor held."}
+
   # The clock starts at 0, so 606600 is 7 days after the 30th minute.
   - interval: 1m
     input_series:

@@ -15,8 +15,9 @@ const maxLimit = 10_000
 
 // Config selects the semaphores that have their own metrics.
 type Config struct {
-	Patterns []string // Redis globs; if empty, every key matches
-	Limit    int      // the most semaphores that get their own metrics; 0 switches these metrics off
+	Patterns      []string // Redis globs; if empty, every key matches
+	Limit         int      // the most semaphores that get their own metrics; 0 switches these metrics off
+	ExportMissing bool     // adds the gauge of missing permits, which only Redis mode can have
 }
 
 // DefaultConfig returns the configuration of a server that is started without flags.
@@ -40,9 +41,10 @@ func (c Config) Validate() error {
 
 // Exporter provides the metrics of the selected semaphores. It is safe for concurrent use.
 type Exporter struct {
-	ready     func() error               // see New
-	selection *selection                 // the semaphores that have their own metrics
-	nextRead  atomic.Pointer[sharedRead] // the read that runs now, or else the one that will run next
+	ready         func() error               // see New
+	selection     *selection                 // the semaphores that have their own metrics
+	nextRead      atomic.Pointer[sharedRead] // the read that runs now, or else the one that will run next
+	exportMissing bool                       // see Config
 }
 
 // New returns an exporter. The configuration must pass [Config.Validate]. ready returns nil while the backend can
@@ -50,7 +52,7 @@ type Exporter struct {
 //
 // The caller must run [Exporter.ReadBackend].
 func New(cfg Config, ready func() error) *Exporter {
-	e := &Exporter{ready: ready, selection: newSelection(cfg)}
+	e := &Exporter{ready: ready, selection: newSelection(cfg), exportMissing: cfg.ExportMissing}
 	e.nextRead.Store(newSharedRead())
 	return e
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // maxLabel is the length in bytes beyond which the label "semaphore" is shortened. A scrape repeats the label in up
-// to 27 series, so long keys could otherwise inflate it to 100 MB.
+// to 28 series, so long keys could otherwise inflate it to 100 MB.
 const maxLabel = 200
 
 // prefix starts the name of every metric in this file.
@@ -133,6 +133,10 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 		withCost.gauges("cost", "Sum of the costs that were charged to a budget. A refund lowers it.",
 			func(s sample) float64 { return float64(s.info.Counters.CostTotal) }),
 	)
+	if e.exportMissing {
+		families = append(families, snap.gauges("permits_missing", "Permits that are neither free nor held.",
+			func(s sample) float64 { return float64(s.info.Missing) }))
+	}
 
 	// The encoder rejects a family without series.
 	return slices.DeleteFunc(families, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 })
