@@ -204,6 +204,9 @@ func TestSemctlRevokedPermit(t *testing.T) {
 			p.readPID("pid")
 			s.do("SEM.RELEASE", "jobs", "w")
 			p.awaitOutput("permit lost")
+			if want.signals > 0 {
+				p.awaitOutput("got USR1") // a shell that is just starting "sleep 3" would run the trap only after it
+			}
 			p.finish()
 			p.wantExit(want.status)
 			if p.output.Count("got USR1") != want.signals || p.output.Count("permit lost") != 1 {
