@@ -123,7 +123,7 @@ func (f *fixture) wantLateCopiesIgnored(firstAddr string, beginFault, endFault f
 }
 
 // awaitLateCopies waits until the first node has received and executed the late copies, and returns its metrics.
-func (f *fixture) awaitLateCopies(copies []lateCopy, before map[string]float64) (after map[string]float64) {
+func (f *fixture) awaitLateCopies(copies []lateCopy, before map[string]float64) map[string]float64 {
 	f.Helper()
 	want := map[string]float64{}
 	for _, late := range copies {
@@ -131,7 +131,7 @@ func (f *fixture) awaitLateCopies(copies []lateCopy, before map[string]float64) 
 	}
 
 	f.poll(func() error {
-		after = f.firstNodeMetrics()
+		after := f.firstNodeMetrics()
 		for series, count := range want {
 			if got := after[series] - before[series]; got < count {
 				return fmt.Errorf("%s has grown by %v, want %v late copies", series, got, count)
@@ -144,7 +144,9 @@ func (f *fixture) awaitLateCopies(copies []lateCopy, before map[string]float64) 
 		}
 		return nil
 	})
-	return after
+
+	// A scrape is not atomic. The last one may have read the errors before the copies were rejected.
+	return f.firstNodeMetrics()
 }
 
 // firstNodeMetrics returns the value of each series, by its name and labels.
