@@ -73,6 +73,13 @@ public final class Scenario {
     System.out.println(name + "\t" + outcome.replaceAll("\\s*\\R\\s*", " "));
   }
 
+  /** Has the harness restart the server, and waits for that. */
+  public static void restartServer() throws Exception {
+    System.out.println("restart");
+    String line = new BufferedReader(new InputStreamReader(System.in)).readLine();
+    check("the harness says", line, "restarted");
+  }
+
   /** name returns a semaphore key and registers it for the final leak check. */
   private String name(String suffix) {
     used.add(key + suffix);
@@ -214,9 +221,7 @@ public final class Scenario {
   private String restart() throws Exception {
     link.call("SEM.CREATE", name("r"), "1");
     List<?> grant = (List<?>) link.call("SEM.ACQUIRE", key + "r", "HOLDER", "before", "LEASE", "600000");
-    System.out.println("restart");
-    String line = new BufferedReader(new InputStreamReader(System.in)).readLine();
-    check("the harness says", line, "restarted");
+    restartServer();
     List<String> failures = new ArrayList<>();
     Later.until("a command works again", () -> {
       try {

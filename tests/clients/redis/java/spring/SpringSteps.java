@@ -2,18 +2,22 @@ package spring;
 
 import static shared.Scenario.check;
 
+import java.net.ServerSocket;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 
 import org.springframework.boot.Banner;
 import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.core.NestedExceptionUtils;
+import org.springframework.dao.DataAccessException;
 import org.springframework.data.redis.connection.lettuce.LettuceConnectionFactory;
 import shared.Later;
 import shared.Scenario;
@@ -24,6 +28,7 @@ import spring.SpringScenario.SpringLink;
 /** Tests the two defaults that SemCommands avoids, and CacheWarmer in a Spring Boot application. */
 final class SpringSteps {
   private static final String CACHE_KEY = "cache-load"; // as in CacheWarmer
+  private static final int UNUSED_PORT = 1;
 
   private final Target target = Target.plain(0);
   private final SemCommands sem = SemCommands.connect(SpringScenario.server(target), Duration.ofSeconds(60));
@@ -35,6 +40,8 @@ final class SpringSteps {
     Scenario.step("sharing", steps::sharing);
     Scenario.step("startup", steps::startup);
     Scenario.step("slowstart", steps::slowStart);
+    Scenario.step("outage", steps::outage);
+    Scenario.step("refusal", steps::refusal);
   }
 
   private String output() {
@@ -111,11 +118,67 @@ final class SpringSteps {
     return "a load that would outlast the lease is stopped before that ends";
   }
 
-  /** Starts an application with CacheWarmer, and closes it again. */
+  private String outage() throws Exception {
+    link.call("SEM.CREATE", CACHE_KEY, 0);
+    var loads = new AtomicInteger();
+    var waiting = Later.of(() -> start(loads::incrementAndGet));
+    Later.until("the application is queued", () -> waiting.isDone() || info(CACHE_KEY, "waiters") == 1);
+
+    // Meanwhile, two other applications give up. Nobody accepts the connections of one, as if its server were frozen.
+    try (var frozen = new ServerSocket(0)) {
+      var whileDown = Later.of(() -> start(UNUSED_PORT, loads::incrementAndGet));
+      var whileFrozen = Later.of(() -> start(frozen.getLocalPort(), loads::incrementAndGet));
+      CompletableFuture.allOf(whileDown, whileFrozen).get(60, TimeUnit.SECONDS);
+    }
+    check("loads without a permit", loads.get(), 0);
+
+    // The first has now waited for longer than an outage may last, which must not count.
+    check("the alert on a stuck queue sees the wait", info(CACHE_KEY, "oldest_wait_ms") > 15_000, true);
+    Scenario.restartServer();
+    Later.until("the application is queued again", () -> waiting.isDone() || isQueued());
+    link.call("SEM.RESIZE", CACHE_KEY, 1);
+    waiting.get(30, TimeUnit.SECONDS);
+    check("loads after the restart", loads.get(), 1);
+    check("in use after the start", info(CACHE_KEY, "in_use"), 0L);
+    return "it waits through a restart, and starts without the load if the server stays away";
+  }
+
+  private boolean isQueued() {
+    try {
+      return info(CACHE_KEY, "waiters") == 1;
+    } catch (DataAccessException notReadyYet) {
+      return false;
+    }
+  }
+
+  private String refusal() throws Exception {
+    link.call("SEM.DELETE", CACHE_KEY, "FORCE");
+    link.call("SEM.CREATE", CACHE_KEY, 0);
+    var loads = new AtomicInteger();
+    var started = Later.of(() -> start(loads::incrementAndGet));
+
+    // A canceled wait gets the same reply as one that has timed out.
+    Later.until("the application has started", () -> {
+      var waiters = (List<?>) sem.callForArray("SEM.WAITERS", CACHE_KEY).get(1);
+      for (Object waiter : waiters) {
+        sem.callForInteger("SEM.CANCEL", CACHE_KEY, Text.of(((List<?>) waiter).get(0)));
+      }
+      return started.isDone();
+    });
+    started.get();
+    check("loads without a permit", loads.get(), 0);
+    return "if the wait ends without a permit, it starts without the load";
+  }
+
   private Void start(Cache cache) {
+    return start(target.port(), cache);
+  }
+
+  /** Starts an application with CacheWarmer, and closes it again. */
+  private Void start(int port, Cache cache) {
     new SpringApplicationBuilder(CacheWarmer.class)
         .bannerMode(Banner.Mode.OFF)
-        .properties("semserver.host=" + target.host(), "semserver.port=" + target.port(), "logging.level.root=off")
+        .properties("semserver.host=" + target.host(), "semserver.port=" + port, "logging.level.root=off")
         .initializers((GenericApplicationContext context) -> context.registerBean(Cache.class, () -> cache))
         .run()
         .close();
