@@ -71,7 +71,8 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.3</version>
         <configuration>
-          <argLine>-XX:TieredStopAtLevel=1</argLine>
+          <!-- With two processors, CompletableFuture does not use the common pool. -->
+          <argLine>-XX:TieredStopAtLevel=1 -XX:ActiveProcessorCount=4</argLine>
           <environmentVariables>
             <SEMSERVER_BIN>${project.basedir}/../../bin/semserver</SEMSERVER_BIN>
           </environmentVariables>
