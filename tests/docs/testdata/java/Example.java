@@ -67,7 +67,7 @@ class Example {
 
     /** Returns when all permits of "api" are free again. */
     static void awaitRelease() throws Exception {
-        api.permits(5).acquire().close();
+        api.permits(5).acquire(Duration.ofSeconds(30)).close();
     }
 
     /** Returns only when it is interrupted. */
@@ -77,7 +77,7 @@ class Example {
         }
     }
 
-    /** A service that answers with the output of "work". It starts when a block first uses one of the fields. */
+    /** A service that runs "work" before it answers. It starts when a block first uses one of the fields. */
     static class Web {
         static HttpClient http = HttpClient.newHttpClient();
         static HttpRequest request = HttpRequest.newBuilder(start()).build();
@@ -86,8 +86,8 @@ class Example {
             try {
                 HttpServer server = HttpServer.create(new InetSocketAddress(8000), 0);
                 server.createContext("/", exchange -> {
-                    exchange.sendResponseHeaders(200, 0);
-                    new ProcessBuilder("work").start().getInputStream().transferTo(exchange.getResponseBody());
+                    new ProcessBuilder("work").start().getInputStream().transferTo(System.out);
+                    exchange.sendResponseHeaders(200, -1);
                     exchange.close();
                 });
                 server.start();
