@@ -100,7 +100,7 @@ func clients() []redisClient {
 			dir:      "java/spring",
 			setup:    "java/setup spring",
 			scenario: java + "-cp $CACHE/java/spring/classes:$CACHE/java/spring/jars/* spring.SpringScenario",
-			ownSteps: []string{"output", "sharing", "startup", "slowstart", "outage", "refusal"},
+			ownSteps: []string{"output", "sharing", "startup", "slowstart", "outage", "laterelease", "refusal"},
 			nightly:  true,
 		},
 		{

@@ -8,5 +8,6 @@
 // The clients are grouped by language. To add one, give it an entry in clients.go, a section in
 // docs/reference/clients.md, and a folder with a program. That program runs the steps against the servers named in its
 // environment (see deployment.go). For each step it prints the name, "ok", "failed" or "n/a", and a note, separated by
-// tabs. To restart the server, it prints "restart" and waits for "restarted" on standard input.
+// tabs. To restart the server, it prints "restart" and waits for "restarted" on standard input. To keep the server down
+// until then, it first prints "stop" and waits for "stopped".
 package main

@@ -79,6 +79,13 @@ func (p *deployment) readOutcomes(out io.Reader, in io.Writer) ([]outcome, error
 	var seen []outcome
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
+		if lines.Text() == "stop" {
+			p.main.Stop()
+			if _, err := io.WriteString(in, "stopped\n"); err != nil {
+				return seen, fmt.Errorf("confirm the stop: %w", err)
+			}
+			continue
+		}
 		if lines.Text() == "restart" {
 			p.main.Restart()
 			if _, err := io.WriteString(in, "restarted\n"); err != nil {

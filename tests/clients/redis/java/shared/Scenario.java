@@ -75,9 +75,18 @@ public final class Scenario {
 
   /** Has the harness restart the server, and waits for that. */
   public static void restartServer() throws Exception {
-    System.out.println("restart");
+    askHarness("restart", "restarted");
+  }
+
+  /** Has the harness stop the server until restartServer, and waits for that. */
+  public static void stopServer() throws Exception {
+    askHarness("stop", "stopped");
+  }
+
+  private static void askHarness(String request, String confirmation) throws Exception {
+    System.out.println(request);
     String line = new BufferedReader(new InputStreamReader(System.in)).readLine();
-    check("the harness says", line, "restarted");
+    check("the harness says", line, confirmation);
   }
 
   /** name returns a semaphore key and registers it for the final leak check. */

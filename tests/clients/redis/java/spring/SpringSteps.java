@@ -41,6 +41,7 @@ final class SpringSteps {
     Scenario.step("startup", steps::startup);
     Scenario.step("slowstart", steps::slowStart);
     Scenario.step("outage", steps::outage);
+    Scenario.step("laterelease", steps::lateRelease);
     Scenario.step("refusal", steps::refusal);
   }
 
@@ -135,7 +136,7 @@ final class SpringSteps {
     // The first has now waited for longer than an outage may last, which must not count.
     check("the alert on a stuck queue sees the wait", info(CACHE_KEY, "oldest_wait_ms") > 15_000, true);
     Scenario.restartServer();
-    Later.until("the application is queued again", () -> waiting.isDone() || isQueued());
+    Later.until("the application is queued again", () -> waiting.isDone() || hasInfo("waiters", 1));
     link.call("SEM.RESIZE", CACHE_KEY, 1);
     waiting.get(30, TimeUnit.SECONDS);
     check("loads after the restart", loads.get(), 1);
@@ -143,9 +144,28 @@ final class SpringSteps {
     return "it waits through a restart, and starts without the load if the server stays away";
   }
 
-  private boolean isQueued() {
+  private String lateRelease() throws Exception {
+    var loading = new CompletableFuture<Void>();
+    var loaded = new CompletableFuture<Void>();
+    var started = Later.of(() -> start(() -> {
+      loading.complete(null);
+      loaded.join();
+    }));
+    loading.get(30, TimeUnit.SECONDS);
+
+    Scenario.stopServer();
+    loaded.complete(null);
+    Thread.sleep(2_000); // the outage
+    Scenario.restartServer();
+
+    started.get(30, TimeUnit.SECONDS);
+    Later.until("the permit is free", () -> hasInfo("in_use", 0));
+    return "it releases its permit although the load ends during an outage";
+  }
+
+  private boolean hasInfo(String field, long value) {
     try {
-      return info(CACHE_KEY, "waiters") == 1;
+      return info(CACHE_KEY, field) == value;
     } catch (DataAccessException notReadyYet) {
       return false;
     }
