@@ -341,3 +341,30 @@ func TestTakeoverEndsExclusiveWait(t *testing.T) {
 	p.Release()
 	second(nil)
 }
+
+func TestCleanupIsKeptOnlyForARandomHolderID(t *testing.T) {
+	for name, options := range map[string][]Option{
+		"random":    nil,
+		"exclusive": {Holder("h"), Exclusive()},
+		"takeover":  {Holder("h"), Takeover()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := setup(t)
+			network := f.proxy()
+			c := open(t, Config{Addrs: []string{network.Addr}, RetryTimeout: -1})
+			wantErr(t, c.Ready(t.Context()), nil)
+			network.DropReplies()
+			roundTrips := network.RoundTrips()
+			result := start(t.Context(), t, c, append(options, Lease(time.Hour))...)
+			f.await("in_use", 1)
+
+			// The server would revoke a grant that it could not send.
+			testutil.Until(t, "the grant is sent", func() bool { return network.RoundTrips() > roundTrips })
+
+			network.Shut()
+			result(ErrUnavailable)
+
+			wantEqual(t, "released", f.isFreeAfterOutage(c, network), name == "random")
+		})
+	}
+}

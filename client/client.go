@@ -126,7 +126,8 @@ func (c *Client) Ready(ctx context.Context) error {
 // The releases of [Permit.ReleaseAsync] have the same second to finish.
 //
 // Close does not release permits, because their work may still be running. They are lost with the reason
-// ErrClosed, and their leases expire. Close is idempotent and always returns nil.
+// ErrClosed, and their leases expire. So do those of the releases that the client has kept; see [Permit.Release].
+// Close is idempotent and always returns nil.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.cancel(ErrClosed)

@@ -49,6 +49,7 @@
 //	alarm.go        wakes the renewers, with one timer for all permits
 //	renewer.go      decides when to renew a lease, and when it has run out
 //	permitstate.go  sends the renewals of a permit, handles its loss, and releases it
+//	keptreleases.go sends the releases that no server has answered, once one is ready
 //
 // The failover has one goroutine, and its connection has a reader and a writer. A permit has goroutines only during a
 // renewal. [Permit.ReleaseAsync] starts one that awaits the reply. [Client.Close] stops them all and waits.

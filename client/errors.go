@@ -97,6 +97,9 @@ func isConnectionError(err error) bool {
 	return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrRejected)
 }
 
+// isUnanswered reports whether a change has been given up without a final reply from a server.
+func isUnanswered(err error) bool { return isConnectionError(err) || errors.Is(err, ErrUncertain) }
+
 // unavailable wraps the latest failure of a request in ErrUnavailable.
 func unavailable(cause error) error { return fmt.Errorf("%w: %w", ErrUnavailable, cause) }
 

@@ -32,6 +32,7 @@ type failover struct {
 	limit    retryLimit
 	onOutage func(error) // may be nil
 	waits    *waits
+	kept     keptReleases
 	demand   chan struct{} // receives a notification when a request needs a connection
 
 	ctx    context.Context // canceled by close; outlives Client.ctx, so that acquires can leave their queues
@@ -106,6 +107,7 @@ func (f *failover) run() {
 func (f *failover) serve(index int, socket *resp.Conn, target string) *search {
 	server := f.servers[index]
 	conn := newConnection(f.ctx, server.addr, socket, f.waits.onPoll)
+	f.kept.setConnection(conn) // first, so that the waits find those permits free
 	f.waits.connected(conn)
 	f.setState(failoverState{index: index, conn: conn})
 
@@ -115,6 +117,7 @@ func (f *failover) serve(index int, socket *resp.Conn, target string) *search {
 
 	search := f.newSearch((index + 1) % len(f.servers))
 	f.setState(failoverState{index: search.index})
+	f.kept.setConnection(nil)
 	f.waits.disconnected(err)
 
 	// Do not spin on a server that accepts connections and then hangs up.

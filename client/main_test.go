@@ -82,6 +82,21 @@ func (f *fixture) await(field string, want int64) {
 	testutil.Until(f, fmt.Sprint(field, " is ", want), func() bool { return f.info(field) == want })
 }
 
+// isFreeAfterOutage restores the network once c has given up on all its commands. It reports whether the first request
+// of c then finds the permit free.
+func (f *fixture) isFreeAfterOutage(c *Client, network *proxy.Proxy) bool {
+	f.Helper()
+	c.pending.Wait()
+	network.Restore()
+
+	var info Info
+	testutil.Await(f, func() (err error) {
+		info, err = c.Info(f.Context(), "s")
+		return err
+	})
+	return info.InUse == 0
+}
+
 // head returns the first waiter, if any.
 func (f *fixture) head() WaiterInfo {
 	for w := range f.direct.Waiters(f.Context(), "s") {

@@ -129,8 +129,11 @@ func (p *Permit) Settle(cost int64) { p.state.settle(cost) }
 
 // Release releases the permit. It takes no context, because it must also run after cancellation,
 // and gives up after 10 seconds. It returns a *LostError if the permit was lost earlier, unless
-// FailOpen let the work continue. After any other error, the server releases the permit when its
-// lease expires.
+// FailOpen let the work continue.
+//
+// If no server has answered, the client keeps the release, and sends it when one is ready, until [Client.Close].
+// It does not for a permit from [Client.Resume] or with [Holder], which other work may be using by then. Such a
+// permit stays held until its lease expires.
 func (p *Permit) Release() error { return p.end(p.state.release) }
 
 // ReleaseAsync is like Release, but does not wait for the server's reply, and so reports no error. It suits a request
@@ -148,6 +151,8 @@ func (p *Permit) ReleaseAsync() {
 
 // ReleaseAt stops renewing and sets the lease to expire at t, so that the permit stays held until then, even if
 // this process exits. If t has passed, ReleaseAt is the same as Release.
+//
+// Unless t has passed, the client keeps no release after a failure, and the permit stays held until its lease expires.
 //
 // If t is further away than the longest allowed lease, ReleaseAt blocks and keeps renewing until one lease
 // covers the rest, or ctx ends. The permit still ends at the semaphore's Settings.MaxHold. It ends by expiring,

@@ -222,3 +222,36 @@ func TestReleaseAsyncIsRepeatedAfterATemporaryError(t *testing.T) {
 	wantEqual(t, "first release", server.Commands()[1], want)
 	wantEqual(t, "second release", server.Commands()[2], want)
 }
+
+func TestOnlyAReleaseThatCannotEndOtherWorkIsKept(t *testing.T) {
+	inAnHour := time.Now().Add(time.Hour)
+	for name, tt := range map[string]struct {
+		options []Option
+		lost    bool
+		end     func(*Permit)
+		kept    bool
+	}{
+		"Release":              {end: func(p *Permit) { p.Release() }, kept: true},
+		"ReleaseAsync":         {end: (*Permit).ReleaseAsync, kept: true},
+		"ReleaseAt now":        {end: func(p *Permit) { p.ReleaseAt(t.Context(), time.Now()) }, kept: true},
+		"ReleaseAt later":      {end: func(p *Permit) { p.ReleaseAt(t.Context(), inAnHour) }},
+		"ReleaseAt after loss": {end: func(p *Permit) { p.ReleaseAt(t.Context(), inAnHour) }, lost: true},
+		"Detach after loss":    {end: func(p *Permit) { p.Detach() }, lost: true},
+		"own holder ID":        {end: func(p *Permit) { p.Release() }, options: []Option{Holder("h"), Exclusive()}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := setup(t)
+			network := f.proxy()
+			c, advance := openWithClock(t, Config{Addrs: []string{network.Addr}, RetryTimeout: -1})
+			p := acquire(t, c, append(tt.options, Lease(time.Hour))...)
+			network.Shut()
+			if tt.lost {
+				advance(time.Hour)
+			}
+
+			tt.end(p)
+
+			wantEqual(t, "released", f.isFreeAfterOutage(c, network), tt.kept)
+		})
+	}
+}

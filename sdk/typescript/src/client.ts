@@ -26,6 +26,7 @@ import { hasCode, ServerError } from "./errors.js";
 import { FailOpen } from "./failopen.js";
 import { Failover } from "./failover.js";
 import { parseHandle } from "./handle.js";
+import { KeptReleases } from "./keptreleases.js";
 import { Lease } from "./lease.js";
 import { Lifetime } from "./lifetime.js";
 import {
@@ -56,6 +57,7 @@ export class Client {
     const failover = new Failover(addresses, options.retryTimeoutMs ?? DEFAULT_RETRY_TIMEOUT_MS);
     this.#context = {
       failover,
+      keptReleases: new KeptReleases(failover), // before `Waits`, whose poll must end each write
       waits: new Waits(failover),
       failOpen: new FailOpen(failover),
       lifetime: new Lifetime(),

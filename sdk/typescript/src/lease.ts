@@ -1,11 +1,10 @@
 import { MAX_TIMER_MS, startTimer, Watchdog } from "./async.js";
 import { clearTimeout, performance } from "./clock.js";
-import type { Result, SendOptions } from "./commands.js";
 import type { Context } from "./context.js";
 import { isUnreachable, PermitLostError, warn } from "./errors.js";
 import type { Handle } from "./handle.js";
 import { keywordArguments } from "./options.js";
-import { type Command, type Fields, type Reply, toFields } from "./resp.js";
+import { type Command, type Fields, toFields } from "./resp.js";
 
 const REJECTED_RENEWAL_DELAY_MS = 1000;
 /** A renewal that stays unanswered for this long, or for a quarter of the remaining lease, has stalled. */
@@ -71,6 +70,7 @@ export class Lease {
   /** Invariant: it never changes once it is set. */
   #loss: Loss | undefined;
   #released = false;
+  #resumed = false;
   /** Set once the work goes on without the permit, and counts toward `failOpenLimit`. */
   #leaveFailOpen: (() => void) | undefined;
 
@@ -94,7 +94,9 @@ export class Lease {
     const { leaseMs, reason } = grantedLease(toFields(value));
     if (leaseMs === 0) throw lossError(name, reportedCause(reason));
     lifetime.checkOpen(); // a closed client must not start a lease
-    return new Lease(context, { name, holder, token, sentAt, leaseMs, reason }, false);
+    const lease = new Lease(context, { name, holder, token, sentAt, leaseMs, reason }, false);
+    lease.#resumed = true;
+    return lease;
   }
 
   /** The fencing token. */
@@ -135,21 +137,22 @@ export class Lease {
     this.#leaveFailOpen?.();
   }
 
-  /** Releases the grant. Call it once. It never rejects: if no server answers, the lease expires. */
+  /** Releases the grant. Call it once. It never rejects, because the caller could do nothing about an error. */
   async release(realCost: number | undefined): Promise<void> {
-    const { failover, lifetime } = this.#context;
+    const { failover, keptReleases, lifetime } = this.#context;
     const withinMs = failover.retryWindowMs(this.remainingMs());
     this.detach();
 
+    const command = this.#command("SEM.RELEASE", keywordArguments({ COST: realCost }));
     try {
-      const reply = this.#send<number>("SEM.RELEASE", { withinMs }, keywordArguments({ COST: realCost }));
-      const { value, sentAt, retried } = await lifetime.track(reply);
+      const { value, sentAt, retried } = await lifetime.track(failover.send<number>(command, { withinMs }));
 
       // 0 proves nothing if an earlier attempt may have succeeded, or if the lease ended while no server answered.
       const conclusive = !retried && sentAt < this.#deadline;
       if (conclusive && value === 0) this.#lose(NOT_HELD);
-    } catch {
-      // The work is done, and the caller could do nothing about this error.
+    } catch (error) {
+      // A handle can be resumed again, and a late release would then end that work.
+      if (!this.#resumed) keptReleases.addUnlessAnswered(error, [command]);
     }
   }
 
@@ -185,7 +188,8 @@ export class Lease {
     });
     try {
       // It names no length, because a late copy could then shorten the lease.
-      const { value, sentAt } = await this.#send("SEM.RENEW", { withinMs, urgent: true }, ["DETAILS"]);
+      const command = this.#command("SEM.RENEW", ["DETAILS"]);
+      const { value, sentAt } = await this.#context.failover.send(command, { withinMs, urgent: true });
       this.#renewalError = undefined;
       if (this.remainingMs() === 0) return;
 
@@ -201,9 +205,9 @@ export class Lease {
     }
   }
 
-  #send<T extends Reply>(verb: string, options: SendOptions, args: Command): Promise<Result<T>> {
+  #command(verb: string, args: Command): Command {
     const { name, holder, token } = this.#grant;
-    return this.#context.failover.send<T>([verb, name, holder, "TOKEN", token, ...args], options);
+    return [verb, name, holder, "TOKEN", token, ...args];
   }
 
   /** Handles the deadline. With `failOpen`, the work goes on if the only reason is that no server could be reached. */

@@ -143,7 +143,10 @@ export class Permit {
     return handle;
   }
 
-  /** Releases the permit. It is idempotent and never rejects: if no server answers, the lease expires. */
+  /**
+   * Releases the permit. It is idempotent and never rejects. If no server answers, the client sends the release when
+   * one is ready again, unless the permit was resumed.
+   */
   release(): Promise<void> {
     if (this.#releasing) return this.#releasing;
 

@@ -180,6 +180,7 @@ export class Waits {
     const { wait, sentAt, waitMs } = attempt;
 
     if (reply instanceof ErrorReply && reply.transient) {
+      if (reply.code === "CLUSTERDOWN") this.#endAttempt(attempt); // it was not applied, so it needs no cleanup
       this.#retryLater(wait, connection.describe(reply.text));
       return;
     }

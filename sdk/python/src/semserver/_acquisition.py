@@ -1,6 +1,5 @@
 """One acquire, from its first attempt to its grant or its cleanup."""
 
-from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ._arguments import Plan
@@ -135,10 +134,11 @@ class Acquisition:
         release = ("SEM.RELEASE", self._plan.name, self._holder_id, "COST", 0)  # no work ran under this grant
         for command in (cancel, release):
             try:
-                with suppress(ServerError):  # a user who may not cancel may still release
-                    await failover.call(command, within=failover.retry_window())
-            except SemserverError:
-                return  # waits and leases expire anyway
+                await failover.call(command, within=failover.retry_window())
+            except SemserverError as error:
+                if not failover.is_answer(error):  # a user who may not cancel may still release
+                    self._engine.kept_releases.add(cancel, release)
+                    return
 
 
 def _no_semaphore(plan: Plan) -> ServerError:

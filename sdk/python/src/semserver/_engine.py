@@ -11,6 +11,7 @@ from ._alarms import Alarms
 from ._errors import SemserverError
 from ._fail_open import FailOpen
 from ._failover import Failover
+from ._kept_releases import KeptReleases
 from ._lease import now
 from ._loop import CLEANUP_TIMEOUT, background
 from ._resp import Command
@@ -28,6 +29,7 @@ class Engine:
         self.sequence = itertools.count()  # numbers the acquires
 
         self.failover = Failover(servers, retry_timeout)
+        self.kept_releases = KeptReleases(self.failover)
         self.waits = Waits(self.failover)
         self.fail_open = FailOpen(self.failover)
         self.alarms = Alarms()

@@ -148,7 +148,9 @@ class Waits:
             return
 
         error = result.to_exception(connection.server) if isinstance(result, ErrorReply) else None
-        if isinstance(error, UnavailableError):  # the attempt may have been applied nevertheless
+        if isinstance(error, UnavailableError):
+            if result.code == "CLUSTERDOWN":  # after the others, the attempt may have been applied nevertheless
+                request.unrefused_attempts -= 1
             self._delay(request, error)
             return
 

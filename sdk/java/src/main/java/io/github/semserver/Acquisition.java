@@ -120,6 +120,13 @@ final class Acquisition {
         }
     }
 
+    /** Notes a temporary error as the outcome of the latest command. Only CLUSTERDOWN says that it was not applied. */
+    void onTemporaryError(ErrorReply error) {
+        if (error.code().equals("CLUSTERDOWN")) {
+            unrefusedAttempts--;
+        }
+    }
+
     /** Gives up if the request is overdue. This ends it even if the server passes all health checks. */
     void onAttemptFailed(Failure reason) {
         // One failure is not enough, because a JVM that was paused may only have a stale connection.
@@ -236,7 +243,7 @@ final class Acquisition {
         }
     }
 
-    /** Leaves the queue, and releases a grant that was on its way. Errors are ignored: waits and leases expire. */
+    /** Leaves the queue, and releases a grant that was on its way. */
     private CompletableFuture<?> cleanUp() {
         if (unrefusedAttempts == 0) {
             return CompletableFuture.completedFuture(null);
@@ -247,11 +254,14 @@ final class Acquisition {
         List<Object> release = List.of("SEM.RELEASE", request.name(), holder, "COST", 0); // no work ran under the grant
 
         // The release follows the reply to the cancellation, or else a retry could reverse their order.
-        return sendCleanup(cancel).thenCompose(reply -> sendCleanup(release));
+        List<List<Object>> both = List.of(cancel, release);
+        return sendCleanup(cancel, both).thenCompose(reply -> sendCleanup(release, both));
     }
 
-    private CompletableFuture<?> sendCleanup(List<Object> command) {
-        return session.commands().submit(Commands.Kind.CLEANUP, session.commandTimeout(), command);
+    private CompletableFuture<?> sendCleanup(List<Object> command, List<List<Object>> toKeep) {
+        return session.commands()
+                .submit(Commands.Kind.CLEANUP, session.commandTimeout(), command)
+                .whenComplete((reply, failure) -> session.keptReleases().addUnlessAnswered(failure, toKeep));
     }
 
     private NoPermitException timedOut(Refusal refusal) {

@@ -75,6 +75,9 @@ final class Lease {
     /** The error with which the server answered the last renewal, or null. */
     private ServerException rejection;
 
+    /** Whether the grant came from a handle. That can be resumed again, and a late release would end such work. */
+    private boolean resumed;
+
     /** Null until the release has started. */
     private CompletableFuture<?> releaseResult;
 
@@ -123,7 +126,9 @@ final class Lease {
                         throw new Lease(session, request, handle.holder(), grant).lost(reportedCause(granted), null);
                     }
                     session.checkOpen(); // a closed client must not start a lease
-                    return start(session, request, handle.holder(), grant, reply.sentAt(), granted);
+                    Lease lease = start(session, request, handle.holder(), grant, reply.sentAt(), granted);
+                    lease.resumed = true;
+                    return lease;
                 });
     }
 
@@ -278,9 +283,12 @@ final class Lease {
         }
 
         long timeout = session.commandTimeout(Millis.until(deadline));
-        return session.commands()
-                .submit(Commands.Kind.CLEANUP, timeout, release)
-                .thenAccept(this::onReleased);
+        var result = session.commands().submit(Commands.Kind.CLEANUP, timeout, release);
+        if (!resumed) {
+            result.whenComplete(
+                    (reply, failure) -> session.keptReleases().addUnlessAnswered(failure, List.of(release)));
+        }
+        return result.thenAccept(this::onReleased);
     }
 
     private void onReleased(Commands.Reply reply) {

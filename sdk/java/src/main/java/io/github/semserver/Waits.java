@@ -173,6 +173,7 @@ final class Waits {
         }
 
         if (result instanceof ErrorReply error && error.isTemporary()) {
+            attempt.acquisition().onTemporaryError(error);
             add(attempt.acquisition());
             retryReasons.put(attempt.acquisition().request().name(), Failure.down(error.text()));
             if (!retryTimer.isSet()) {
