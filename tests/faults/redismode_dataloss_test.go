@@ -59,6 +59,7 @@ func TestRedisModeIdleServerDetectsRestartFromOldSnapshot(t *testing.T) {
 	noError(t, r.Restart())
 
 	wantLogged(t, s, lostWrites)
+	wantLogged(t, s, "changed settings may have to be applied again")
 	wantWriteLosses(t, s, 1)
 }
 
