@@ -27,6 +27,14 @@ func (a *app) logWarnings() {
 		log.Warn("--plain-peers gives full control to anyone who can reach the peer port", "peer_listen", c.cluster.PeerListen)
 	}
 
+	// Without any of these settings, the server starts only if its peer port is on loopback.
+	peers := c.cluster.PeerSecurity
+	trustsLocalPeers := peers.Secret == nil && peers.CertFile == "" && !peers.Plain
+	if c.cluster.PeerListen != "" && trustsLocalPeers && c.needsPassword() {
+		log.Warn("any local process can join the cluster and gain full control without a password; set --cluster-secret-file",
+			"peer_listen", c.cluster.PeerListen)
+	}
+
 	const readableByOthers = 0o044
 	for _, path := range []string{c.secretFile, c.cluster.PeerSecurity.KeyFile, c.tls.Key} {
 		info, err := os.Stat(path)
@@ -70,13 +78,16 @@ func (a *app) apiListener() *listener {
 
 // requiresAuth reports whether clients of l need a password or a certificate.
 func (a *app) requiresAuth(l *listener) bool {
-	users := a.cfg.server.Users
-	needsPassword := users != nil && !users.AllowsAnonymous()
-
 	usesTLS := l == a.tlsListener() || l == a.https
 	needsCertificate := usesTLS && a.cfg.tls.CA != ""
 
-	return needsPassword || needsCertificate
+	return a.cfg.needsPassword() || needsCertificate
+}
+
+// needsPassword reports whether clients must log in.
+func (c *config) needsPassword() bool {
+	users := c.server.Users
+	return users != nil && !users.AllowsAnonymous()
 }
 
 // How long the server may be not ready before that is an error.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -19,6 +20,9 @@ func TestWarnings(t *testing.T) {
 		t.Fatal(err)
 	}
 	mutualTLS := tlsArgs(valid) + "--listen=:1 --https=:3 --tls-client-ca=" + valid.Authority
+	password := " --password-file=" + writeFile(t, "secret")
+	peer := ca.Issue(t, "127.0.0.1")
+	peerTLS := " --peer-cert=" + peer.Certificate + " --peer-key=" + peer.Key + " --peer-ca=" + peer.Authority
 	for _, c := range []struct{ args, env, want string }{
 		{},
 		{args: mutualTLS},
@@ -29,6 +33,14 @@ func TestWarnings(t *testing.T) {
 		{args: "--listen=:1 --protected-mode=no", want: "full access"},
 		{args: "--join=a:1 --bootstrap-expect=2", want: "even number"},
 		{args: "--join=a:1 --plain-peers", want: "--plain-peers"},
+		{args: "--join=a:1"},
+		{args: "--join=a:1" + password, want: "any local process"},
+		{args: "--peer-listen=127.0.0.1:1" + password, want: "any local process"},
+		{args: "--join=a:1 --acl-file=" + writeFile(t, "user app on >secret ~* +@all"), want: "any local process"},
+		{args: "--join=a:1 --acl-file=" + writeFile(t, "user default on nopass ~* +@all")},
+		{args: "--join=a:1 --plain-peers" + password, want: "--plain-peers"},
+		{args: "--join=a:1 --cluster-secret-file=" + writeFile(t, strings.Repeat("0123456789abcdef", 4)) + password},
+		{args: "--join=a:1" + peerTLS + password},
 		{args: tlsArgs(valid), want: "set --https"},
 		{args: tlsArgs(valid) + "--http="},
 		{args: tlsArgs(readable) + "--http=", want: fmt.Sprint(readable.Key, " uid=", os.Getuid())},
