@@ -70,6 +70,9 @@ func TestOnlyTheDefaultIdleIsShortenedFromHalfOfALimit(t *testing.T) {
 	want := func(q semaphore.Request, idle time.Duration) {
 		t.Helper()
 		n.one(n.at(0, q))
+		if n.shortIdle != (idle == CrowdedIdle) {
+			t.Errorf("%s: got ShortIdle %v for IDLE %v", q.Semaphore(), n.shortIdle, idle)
+		}
 		if got := n.info(0, q.Semaphore()).Settings.Idle.Value; got != idle {
 			t.Errorf("%s: got IDLE %v, want %v", q.Semaphore(), got, idle)
 		}

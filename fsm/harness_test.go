@@ -25,6 +25,8 @@ type node struct {
 	process uint64           // sends the requests
 	log     [][]byte
 	events  []Event // of the latest entry
+
+	shortIdle bool // Result.ShortIdle of the latest entry
 }
 
 func newNode(t testing.TB) *node {
@@ -51,6 +53,7 @@ func (n *node) apply(data []byte) Result {
 		n.t.Fatalf("check: %v", err)
 	}
 	n.events = out.Events
+	n.shortIdle = out.ShortIdle
 	return out
 }
 
