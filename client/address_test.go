@@ -10,8 +10,10 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
@@ -51,6 +53,40 @@ func TestResolveStartsAfterFailedAddress(t *testing.T) {
 		wantErr(t, err, nil)
 		wantEqual(t, "after "+failed, fmt.Sprint(targets), want)
 	}
+}
+
+// timeToResolve repeats attempts until a name resolves. The first lookup takes the time first, and all others take later.
+func timeToResolve(t *testing.T, first, later time.Duration) (elapsed time.Duration) {
+	synctest.Test(t, func(t *testing.T) {
+		var count atomic.Int32
+		s := &server{addr: "sem:1", lookup: func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+			delay := later
+			if count.Add(1) == 1 {
+				delay = first
+			}
+			return []netip.Addr{netip.MustParseAddr("10.0.0.1")}, sleep(ctx, delay)
+		}}
+
+		// The test fails if a lookup is still running after this context has ended.
+		ctx := t.Context()
+		start := time.Now()
+		for range 10 {
+			if _, err := s.resolve(ctx); err == nil {
+				elapsed = time.Since(start)
+				return
+			}
+		}
+		t.Fatal("the name did not resolve")
+	})
+	return elapsed
+}
+
+func TestSlowLookupServesALaterAttempt(t *testing.T) {
+	wantEqual(t, "time", timeToResolve(t, 5*time.Second, 5*time.Second), 5*time.Second)
+}
+
+func TestLostLookupDelaysOnlyOneAttempt(t *testing.T) {
+	wantEqual(t, "time", timeToResolve(t, time.Hour, 0), resp.DialTimeout)
 }
 
 func TestRunningOutOfFileDescriptorsIsRetriedButIsNoOutage(t *testing.T) {

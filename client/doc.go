@@ -53,4 +53,5 @@
 //
 // The failover has one goroutine, and its connection has a reader and a writer. A permit has goroutines only during a
 // renewal. [Permit.ReleaseAsync] starts one that awaits the reply. [Client.Close] stops them all and waits.
+// The exception is a DNS lookup. Close cancels it but does not wait, because the system's resolver may take seconds to end.
 package client
