@@ -1,12 +1,18 @@
 package io.github.semserver;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import java.net.InetAddress;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.parallel.Execution;
+import org.junit.jupiter.api.parallel.ExecutionMode;
 
 class AddressTest {
     @Test
@@ -39,6 +45,43 @@ class AddressTest {
             assertFalse(e.getMessage().contains("secret"), bad);
             assertNull(e.getCause(), bad);
         }
+    }
+
+    @Test
+    @Execution(ExecutionMode.CONCURRENT)
+    void slowLookupServesALaterAttempt() throws Failure {
+        connectDespiteLookups(2500, 2500);
+    }
+
+    @Test
+    @Execution(ExecutionMode.CONCURRENT)
+    void lostLookupDoesNotHoldUpTheNextOne() throws Failure {
+        connectDespiteLookups(3_600_000, 0);
+    }
+
+    /** Connects within five attempts. The first lookup takes firstMs, and all others take laterMs. */
+    private static void connectDespiteLookups(long firstMs, long laterMs) throws Failure {
+        Address address =
+                Address.parseList("sem.test:" + TestWithServer.serverPort()).get(0);
+        var dialer = new Dialer(address, null, () -> null);
+        var count = new AtomicInteger();
+        dialer.lookup = host -> {
+            long delay = count.incrementAndGet() == 1 ? firstMs : laterMs;
+            return new CompletableFuture<InetAddress[]>()
+                    .completeOnTimeout(InetAddress.getAllByName("127.0.0.1"), delay, MILLISECONDS)
+                    .join();
+        };
+
+        Failure last = null;
+        for (int attempt = 0; attempt < 5; attempt++) {
+            try {
+                dialer.dial().close();
+                return;
+            } catch (Failure failure) {
+                last = failure;
+            }
+        }
+        throw last;
     }
 
     private static List<String> authOf(String url) throws Failure {
