@@ -1,9 +1,10 @@
 """`permit()` as a decorator."""
 
 import asyncio
+import functools
 import inspect
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, contextmanager
 
 import pytest
 
@@ -13,6 +14,22 @@ from semserver import PermitLostError
 def revoke(client, sem):
     [grant] = client.holders(sem.name)
     sem.send("SEM.RELEASE", grant.holder)
+
+
+def decorator(convert):
+    """Return a decorator that applies `convert` to the result of a function."""
+    return lambda function: functools.wraps(function)(lambda: convert(function()))
+
+
+pass_on = decorator(lambda result: result)  # as tenacity's retry does
+
+
+def items():
+    yield 1
+
+
+async def async_items():
+    yield 1
 
 
 def test_each_call_of_a_function_holds_a_permit(client, sem):
@@ -87,6 +104,38 @@ def test_function_that_hides_a_coroutine_is_rejected(client, sem):
     job = client.permit(sem.name)(lambda: asyncio.sleep(0))
     with pytest.raises(TypeError, match="coroutine"):
         job()
+
+
+@pytest.mark.parametrize(
+    "hidden",
+    [pass_on(items), pass_on(async_items), contextmanager(items), asynccontextmanager(async_items)],
+    ids=["sync", "async", "contextmanager", "asynccontextmanager"],
+)
+def test_generator_that_another_decorator_hides_is_rejected(client, sem, hidden):
+    job = client.permit(sem.name)(hidden)
+    with pytest.raises(TypeError, match="below its other decorators"):
+        job()
+    assert sem.state() == (0, 0)
+
+
+def test_another_decorator_may_run_the_generator_to_its_end(client, sem):
+    def states():
+        yield sem.state()
+
+    def replay(generator):
+        collected = list(generator)
+        return (item for item in collected)
+
+    permit = client.permit(sem.name)
+    assert permit(decorator(list)(states))() == [(1, 0)]
+    assert list(permit(decorator(replay)(states))()) == [(1, 0)]
+    with permit(decorator(contextmanager(replay))(states))() as state:
+        assert state == (1, 0)
+
+
+def test_function_may_return_the_generator_of_another(client, sem):
+    job = client.permit(sem.name)(lambda: items())
+    assert list(job()) == [1]
 
 
 def test_generator_holds_its_permit_while_it_runs(client, sem):
