@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/client/semhttp"
+	tcpproxy "github.com/semserver/semserver/internal/testing/proxy"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semservertest"
@@ -627,6 +629,65 @@ func TestLostPermitEndsTheRequest(t *testing.T) {
 		c := f.upgrade()
 		takeAway(f)
 		must(io.ReadAll(c.reader))
+	})
+}
+
+func TestPermitLostInAnOutageIsReleasedOnlyIfTheUpstreamStops(t *testing.T) {
+	type scenario struct{ streams, cancelOnHangUp bool }
+
+	// outage cuts the proxy off from semserver until a request has lost its permit. The server still has the grant afterwards.
+	outage := func(t *testing.T, s scenario) *fixture {
+		addr := semservertest.Start(t)
+		direct := connect(t, addr)
+		check(t, direct.Create(t.Context(), "s", 1, client.CreateOptions{}))
+		link := must(tcpproxy.Start(addr))
+		t.Cleanup(func() { link.Close() })
+
+		arrived := make(chan struct{})
+		f := start(t, func(w http.ResponseWriter, r *http.Request) {
+			close(arrived)
+			if s.streams {
+				stream(nil, nil)(w, r)
+			}
+			<-r.Context().Done()
+		}, func(c *Config) {
+			c.Client = connect(t, link.Addr)
+			c.Limits[0].Options = []client.Option{client.Lease(3 * time.Second)}
+			c.CancelOnHangUp = s.cancelOnHangUp
+		})
+		f.client = direct
+
+		c := f.send("GET /")
+		<-arrived
+		if s.streams {
+			c.response()
+		}
+
+		// A cluster's leases stand still while it is down. This server keeps running, so extend the lease instead.
+		link.Shut()
+		for holder, err := range direct.Holders(t.Context(), "s") {
+			check(t, err)
+			must(direct.Renew(t.Context(), "s", holder.Holder, holder.Token, time.Hour))
+		}
+		f.awaitMetric("lost_permits_total 1")
+
+		link.Restore()
+		f.awaitReadyz(http.StatusOK, "ok")
+		return f
+	}
+
+	t.Run("before the response", func(t *testing.T) {
+		f := outage(t, scenario{})
+		_, err := f.client.Acquire(t.Context(), "s", client.Wait(2*time.Second))
+		if !errors.Is(err, client.ErrNoPermit) {
+			t.Errorf("an acquire beside the upstream's work returned %v, want no permit", err)
+		}
+	})
+	t.Run("in a stream", func(t *testing.T) {
+		outage(t, scenario{streams: true}).await("releases", 1)
+	})
+	t.Run("with CancelOnHangUp", func(t *testing.T) {
+		outage(t, scenario{cancelOnHangUp: true}).await("releases", 1)
 	})
 }
 
