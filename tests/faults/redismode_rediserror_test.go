@@ -141,7 +141,7 @@ func checkFullRedis(t *testing.T, r *redisd.Server) {
 	c.Want(1, "SEM.DELETE", "closed")
 	remoteWaiter.WantError("NOSEM")
 
-	wantLogged(t, lock.server, "Redis is out of memory")
+	wantLogged(t, lock.server, `"level":"ERROR","msg":"Redis is out of memory`)
 	awaitReady(c)
 
 	r.MustDo(t, "CONFIG", "SET", "maxmemory", 0)
