@@ -76,6 +76,12 @@ groups:
         annotations:
           summary: "The state uses {{ $value | humanizePercentage }} of --max-memory; at 100%, new holders get OOM."
 
+      - alert: SemserverOutOfMemory
+        expr: sum by (job) (increase(semserver_errors_total{code="OOM"}[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has rejected requests, because it has reached --max-memory or Redis's maxmemory."
+
       - alert: SemserverDiskFailing
         expr: semserver_disk_healthy < 1
         for: 1m

@@ -117,6 +117,21 @@ tests:
           - exp_labels: {severity: warning, job: s}
             exp_annotations: {summary: "The state uses 90% of --max-memory; at 100%, new holders get OOM."}
 
+  # A single request fails.
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_errors_total{job="s",instance="a",code="OOM"}', values: 0x44 1x25}
+      - {series: 'semserver_errors_total{job="s",instance="b",code="OOM"}', values: 0x70}
+      - {series: 'semserver_errors_total{job="s",instance="b",code="NOPERMIT"}', values: 0+1x70}
+    alert_rule_test:
+      - {alertname: SemserverOutOfMemory, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverOutOfMemory
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: s}
+            exp_annotations: {summary: "s has rejected requests, because it has reached --max-memory or Redis's maxmemory."}
+      - {alertname: SemserverOutOfMemory, eval_time: 65m, exp_alerts: []}
+
   # A rolling update, and later two voters that stay away.
   - interval: 1m
     input_series:

@@ -57,9 +57,13 @@ func newMetrics(reg prometheus.Registerer, table *command.Table) *metrics {
 		commands = append(commands, byCommand.WithLabelValues(spec.Name))
 	}
 
+	// An alert watches the increase of OOM. It would miss the first error if that one created the series.
+	byCode := counterVec("semserver_errors_total", "code", "Error replies by code. NOPERMIT counts acquires that got no permit.")
+	byCode.WithLabelValues(string(semaphore.CodeOOM))
+
 	return &metrics{
 		commands: commands,
-		errors:   counterVec("semserver_errors_total", "code", "Error replies by code. NOPERMIT counts acquires that got no permit."),
+		errors:   byCode,
 
 		waiting:     gauge("semserver_waiting_requests", "Requests of this server's clients that are waiting for a permit."),
 		waitGranted: waits.WithLabelValues("granted"),

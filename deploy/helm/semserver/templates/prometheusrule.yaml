@@ -7,7 +7,8 @@
 {{- range .rules }}
 {{- $names = append $names .alert }}
 {{- if not (has .alert $.Values.prometheusRule.disabled) }}
-{{- $_ := set . "expr" (regexReplaceAll "semserver_\\w+" .expr $selector) }}
+{{- /* If the metric already has a selector, join the two. */}}
+{{- $_ := set . "expr" (regexReplaceAll "semserver_\\w+" .expr $selector | replace "}{" ",") }}
 {{- $_ := set .labels "namespace" $.Release.Namespace }}
 {{- $rules = append $rules . }}
 {{- end }}
