@@ -216,6 +216,8 @@ func checkClusterID(self *localNode, node probeResult) error {
 	if sameCluster || !node.HasState {
 		return nil
 	}
-	return fmt.Errorf("--join leads to cluster %s at %s, but the data in %s belongs to cluster %s: correct --join, or start on an empty directory",
+	return fmt.Errorf("--join leads to cluster %s at %s, but the data in %s belongs to cluster %s: "+
+		"correct --join, or find out which cluster is current before you delete any data; "+
+		"after --recover-single, keep the recovered node's data, and stop the old nodes",
 		cmp.Or(node.Cluster, "(standalone)"), node.dialed, self.Dir, cmp.Or(own, "(standalone)"))
 }

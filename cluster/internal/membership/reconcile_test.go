@@ -108,7 +108,7 @@ func TestMemberStopsIfItFindsOnlyAnotherCluster(t *testing.T) {
 		s.stop(n...)
 		n[0].cfg.Join = addresses(other...)
 		s.start(n[0])
-		s.wantError(s.waitStop(n[0]), "correct --join, or start on an empty directory")
+		s.wantError(s.waitStop(n[0]), "correct --join, or find out which cluster is current")
 	})
 }
 
