@@ -76,10 +76,22 @@ check_notices() {
   done
 }
 
+# check_page COMMAND checks the README on stdin, which a registry shows as the package's page.
+check_page() {
+  local page
+  page=$(cat)
+  grep -qxF "    $1" <<<"$page"
+  if grep -E '\bclone\b|not on \w+ yet|install \.|<!--' <<<"$page" >&2; then
+    echo "these lines do not belong on the page of a release" >&2
+    exit 1
+  fi
+}
+
 use_python() {
   twine check --strict "$1"
   uv venv --quiet --python python3
   uv pip install --quiet "$1"
+  check_page "pip install semserver==$version" <"$(echo .venv/lib/*/site-packages/semserver-*.dist-info/METADATA)"
   .venv/bin/python - <<PYTHON
 import importlib.metadata, importlib.resources, semserver
 
@@ -95,6 +107,7 @@ use_typescript() {
   echo '{}' >package.json
   npm install --loglevel=error --no-audit --no-fund "$dist/npm/semserver-client-$version.tgz"
   ls node_modules/@semserver/client/{LICENSE,dist/esm/index.d.ts,dist/cjs/index.d.ts} >/dev/null
+  check_page "npm install @semserver/client@$version" <node_modules/@semserver/client/README.md
 
   local program='new Client().withPermit("node", { capacity: 1, waitMs: 60000 }, (p) => console.log("token", p.token));'
   echo "import { Client } from '@semserver/client'; $program" >main.mjs
