@@ -26,7 +26,7 @@ type keptReleases struct {
 	paused bool
 
 	// backoff is the pause after the next batch that loses its connection. It grows, because the batch may be the cause: a
-	// ready server can stay silent about one semaphore, as when its hash slot is stuck.
+	// ready server can stay silent about one semaphore, as when no master serves its hash slot.
 	backoff time.Duration
 }
 

@@ -22,7 +22,7 @@ export class KeptReleases {
   #paused = false;
   /**
    * The pause after the next batch that loses its connection. It grows, because the batch may be the cause: a ready
-   * server can stay silent about one semaphore, as when its hash slot is stuck.
+   * server can stay silent about one semaphore, as when no master serves its hash slot.
    */
   #backoffMs = 0;
 

@@ -29,7 +29,7 @@ class KeptReleases:
         self._busy = False  # a batch is on its way, or the pause after it has not passed
 
         # The pause after the next batch that loses its connection. It grows, because the batch may be the cause: a
-        # ready server can stay silent about one semaphore, as when its hash slot is stuck.
+        # ready server can stay silent about one semaphore, as when no master serves its hash slot.
         self._backoff = 0
 
         failover.listeners.append(self._send_batch)
