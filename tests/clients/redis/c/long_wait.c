@@ -1,4 +1,4 @@
-/* Tests a long WAIT, with and without a timeout. */
+/* Tests a long WAIT, with a shorter and a longer timeout. */
 #include <errno.h>
 #include <pthread.h>
 
@@ -30,12 +30,11 @@ static outcome give_up(struct scenario *s, struct queue *l)
 {
 	redisContext *impatient = connect_to("SEMSERVER_ADDR");
 	redisSetTimeout(impatient, (struct timeval){.tv_sec = 1});
-	struct grant grant;
-	int result = acquire_waiting(impatient, l->key, "impatient", WAIT_MS, &grant);
+	redisReply *reply = redisCommand(impatient, "SEM.ACQUIRE %s HOLDER impatient WAIT %d", l->key, WAIT_MS);
 	int reason = errno, err = impatient->err;
 	long long waiters = info_field(l->c, l->key, "waiters");
 	redisFree(impatient);
-	CHECK(s, result == -1 && err == REDIS_ERR_IO, "WAIT beyond the timeout: got %d, error %d, want REDIS_ERR_IO", result, err);
+	CHECK(s, reply == NULL && err == REDIS_ERR_IO, "WAIT beyond the timeout: got error %d, want REDIS_ERR_IO", err);
 	CHECK(s, reason == EAGAIN || reason == EWOULDBLOCK || reason == ETIMEDOUT, "errno: got %d, want EAGAIN", reason);
 	CHECK(s, waiters == 1, "waiters before redisFree: got %lld, want 1", waiters);
 	CHECK(s, until(is_empty, l), "after redisFree: impatient is still queued");
@@ -51,7 +50,7 @@ static outcome wait_long(struct scenario *s, struct queue *l)
 	number(l->c, "SEM.RELEASE %s owner", l->key);
 	pthread_join(thread, NULL);
 	redisFree(patient.c);
-	CHECK(s, was_queued && patient.grant.token > 0, "a long wait without a timeout: want a grant");
+	CHECK(s, was_queued && patient.grant.token > 0, "a long wait within the timeout: want a grant");
 	CHECK(s, number(l->c, "SEM.RELEASE %s patient", l->key) == 1, "release: want 1");
 	return OK;
 }

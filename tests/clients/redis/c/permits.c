@@ -20,9 +20,11 @@ int acquire(redisContext *c, const char *key, const char *holder, struct grant *
 int acquire_waiting(redisContext *c, const char *key, const char *holder, int wait_ms, struct grant *grant)
 {
 	long long token = 0, slot = 0, lease = 0;
-	// Use a dedicated connection, and do not call redisSetTimeout on it.
+	// Use a dedicated connection. The timeout ends the wait if that connection dies silently.
+	struct timeval timeout = {.tv_sec = wait_ms / 1000 + 5, .tv_usec = wait_ms % 1000 * 1000};
+	if (redisSetTimeout(c, timeout) != REDIS_OK) return -1;
 	redisReply *reply = redisCommand(c, "SEM.ACQUIRE %s HOLDER %s CAPACITY 8 LEASE 30000 WAIT %d", key, holder, wait_ms);
-	if (reply == NULL) return -1; // see c->errstr; redisFree(c) leaves the queue
+	if (reply == NULL) return -1; // see c->errstr; c is now unusable, and redisFree(c) leaves the queue
 	int type = reply->type;       // REDIS_REPLY_NIL: the wait timed out
 	if (type == REDIS_REPLY_ARRAY) {
 		token = reply->element[1]->integer;

@@ -20,7 +20,7 @@ function longWait(Redis $owner, string $key): string
     }
     return sprintf(
         'default_socket_timeout of %s s, here %d s: throws %s after %.1f s; the connection stays open and the waiter queued, '
-        . 'until close(); Redis::OPT_READ_TIMEOUT of -1 waits longer',
+        . 'until close(); Redis::OPT_READ_TIMEOUT beyond WAIT waits longer',
         $usual, TIMEOUT_S, $thrown, $seconds
     );
 }

@@ -17,8 +17,13 @@ function acquire(Redis $redis, string $key, string $holder): array
 /** Like acquire, but waits for up to the given number of milliseconds. */
 function acquireWaiting(Redis $redis, string $key, string $holder, int $wait): array
 {
-    $redis->setOption(Redis::OPT_READ_TIMEOUT, -1); // no timeout; WAIT sets the limit
-    $grant = $redis->rawCommand('SEM.ACQUIRE', $key, 'HOLDER', $holder, 'CAPACITY', 8, 'LEASE', 30000, 'WAIT', $wait);
+    $redis->setOption(Redis::OPT_READ_TIMEOUT, $wait / 1000 + 5); // ends the wait if the connection dies silently
+    try {
+        $grant = $redis->rawCommand('SEM.ACQUIRE', $key, 'HOLDER', $holder, 'CAPACITY', 8, 'LEASE', 30000, 'WAIT', $wait);
+    } catch (RedisException $e) {
+        $redis->close(); // or the next command could read this one's late reply
+        throw $e;
+    }
     if (!$grant) {
         return []; // the wait timed out
     }

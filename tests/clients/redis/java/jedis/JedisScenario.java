@@ -26,12 +26,12 @@ public final class JedisScenario implements Client {
 
   @Override
   public Link connect(Target target) throws Exception {
-    return new JedisLink(client(target), true);
+    return new JedisLink(client(target, 0), target, true);
   }
 
   @Override
   public Link impatient(Target target) throws Exception {
-    return new JedisLink(client(target), false);
+    return new JedisLink(client(target, 0), target, false);
   }
 
   @Override
@@ -59,8 +59,9 @@ public final class JedisScenario implements Client {
     return e instanceof JedisDataException ? e.getMessage() : null;
   }
 
-  private static RedisClient client(Target target) throws Exception {
+  private static RedisClient client(Target target, int blockingTimeoutMillis) throws Exception {
     DefaultJedisClientConfig.Builder config = DefaultJedisClientConfig.builder();
+    config.blockingSocketTimeoutMillis(blockingTimeoutMillis); // of sendBlockingCommand; the default, 0, waits forever
     if (target.resp() == 2) {
       config.resp2();
     } else if (target.resp() == 3) {
@@ -85,7 +86,7 @@ public final class JedisScenario implements Client {
   }
 
   /** Wraps a RedisClient. It waits with sendBlockingCommand, or with sendCommand to test the timeout. */
-  private record JedisLink(RedisClient jedis, boolean patient) implements Link {
+  private record JedisLink(RedisClient jedis, Target target, boolean patient) implements Link {
 
     @Override
     public Grant acquire(String key, String holder) {
@@ -100,17 +101,20 @@ public final class JedisScenario implements Client {
     }
 
     @Override
-    public Grant await(String key, String holder, int wait) {
+    public Grant await(String key, String holder, int wait) throws Exception {
       if (!patient) {
         return grant(jedis.sendCommand(command("SEM.ACQUIRE"), key, "HOLDER", holder, "WAIT", "" + wait));
       }
       ProtocolCommand acquire = () -> "SEM.ACQUIRE".getBytes();
-      Object grant = jedis.sendBlockingCommand(acquire, key, "HOLDER", holder, "CAPACITY", "8",
-          "LEASE", "30000", "WAIT", "" + wait);
-      if (grant == null) {
-        return null; // the wait timed out
+      // Each wait has its own client. The timeout ends the wait if the connection dies silently.
+      try (RedisClient blocking = client(target, wait + 5000)) {
+        Object grant = blocking.sendBlockingCommand(acquire, key, "HOLDER", holder, "CAPACITY", "8",
+            "LEASE", "30000", "WAIT", "" + wait);
+        if (grant == null) {
+          return null; // the wait timed out
+        }
+        return grant(grant);
       }
-      return grant(grant);
     }
 
     @Override

@@ -24,15 +24,14 @@ pub fn measure(key: &str) -> Outcome {
     let gave_up = runtime.block_on(multiplexed(&client, &mut owner, key))?;
     Ok(format!(
         "Connection: none; MultiplexedConnection: a timeout after {:.1} s, the connection stays open and the waiter queued \
-         until it is dropped; set_response_timeout(None) waits longer",
+         until it is dropped; set_response_timeout beyond WAIT waits longer",
         gave_up.as_secs_f64()
     ))
 }
 
 fn blocking(client: &Client, owner: &mut Connection, key: &str) -> Outcome<()> {
-    let mut con = client.get_connection()?;
     std::thread::scope(|threads| {
-        let woken = threads.spawn(|| wait(&mut con, key, "patient", WAIT));
+        let woken = threads.spawn(|| wait(client, key, "patient", WAIT));
         until("patient has waited long", || Ok(waited(owner, key, "patient")? > Some(LONGER)))?;
         evict(owner, key, "owner")?;
         let grant = woken.join().map_err(|_| "the waiter panicked")??;
@@ -53,7 +52,7 @@ async fn multiplexed(client: &Client, owner: &mut Connection, key: &str) -> Outc
     drop(impatient);
     until_async("impatient has left the queue", || Ok(info_field(owner, key, "waiters")? == 0)).await?;
 
-    let config = config.set_response_timeout(None);
+    let config = config.set_response_timeout(Some(Duration::from_millis(WAIT + 5_000)));
     let mut patient = client.get_multiplexed_async_connection_with_config(&config).await?;
     let command = waiting(key, "patient");
     let woken = tokio::spawn(async move { command.query_async::<Option<Grant>>(&mut patient).await });

@@ -106,11 +106,10 @@ impl Scenario {
 
     fn waits(&mut self) -> Outcome {
         let key = format!("{}a", self.key);
-        let mut other = self.client.get_connection()?;
         let con = &mut self.con;
         let before = acquire(con, &key, "first")?.ok_or("no permit")?.1;
         let woken = std::thread::scope(|threads| -> Outcome<Option<Grant>> {
-            let waiting = threads.spawn(|| wait(&mut other, &key, "second", 20_000));
+            let waiting = threads.spawn(|| wait(&self.client, &key, "second", 20_000));
             until("the second is queued", || Ok(waited(con, &key, "second")?.is_some()))?;
             check("released", evict(con, &key, "first")?, 1)?;
             Ok(waiting.join().map_err(|_| "the waiter panicked")??)
@@ -123,7 +122,7 @@ impl Scenario {
     }
 
     fn times_out(&mut self) -> Outcome {
-        check("reply after WAIT", wait(&mut self.con, &format!("{}a", self.key), "third", 200)?, None)?;
+        check("reply after WAIT", wait(&self.client, &format!("{}a", self.key), "third", 200)?, None)?;
         Ok(String::new())
     }
 

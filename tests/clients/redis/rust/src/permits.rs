@@ -1,6 +1,8 @@
 //! The example that docs/reference/clients.md links to.
 
-use redis::{Connection, RedisResult};
+use std::time::Duration;
+
+use redis::{Client, Connection, RedisResult};
 
 /// Holder, token, slot, lease in milliseconds, and 1 if replayed.
 pub type Grant = (String, i64, i64, i64, i64);
@@ -15,11 +17,13 @@ pub fn acquire(con: &mut Connection, key: &str, holder: &str) -> RedisResult<Opt
     Ok(Some((holder, token, slot, lease, replayed)))
 }
 
-pub fn wait(con: &mut Connection, key: &str, holder: &str, wait: u64) -> RedisResult<Option<Grant>> {
-    // Use a dedicated connection without a read timeout.
+pub fn wait(client: &Client, key: &str, holder: &str, wait: u64) -> RedisResult<Option<Grant>> {
+    // Each wait has its own connection. The timeout ends the wait if that connection dies silently.
+    let mut con = client.get_connection_with_timeout(Duration::from_secs(5))?;
+    con.set_read_timeout(Some(Duration::from_millis(wait + 5_000)))?;
     let grant: Option<(String, i64, i64, i64, i64)> = redis::cmd("SEM.ACQUIRE")
         .arg(key).arg("HOLDER").arg(holder).arg("CAPACITY").arg(8).arg("LEASE").arg(30_000).arg("WAIT").arg(wait)
-        .query(con)?;
+        .query(&mut con)?;
     // None if the wait timed out
     Ok(grant)
 }
