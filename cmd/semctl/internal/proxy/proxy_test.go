@@ -3,6 +3,7 @@ package proxy
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
@@ -633,7 +634,7 @@ func TestLostPermitEndsTheRequest(t *testing.T) {
 }
 
 func TestPermitLostInAnOutageIsReleasedOnlyIfTheUpstreamStops(t *testing.T) {
-	type scenario struct{ streams, cancelOnHangUp bool }
+	type scenario struct{ streams, cancelOnHangUp, neverConnects bool }
 
 	// outage cuts the proxy off from semserver until a request has lost its permit. The server still has the grant afterwards.
 	outage := func(t *testing.T, s scenario) *fixture {
@@ -654,6 +655,9 @@ func TestPermitLostInAnOutageIsReleasedOnlyIfTheUpstreamStops(t *testing.T) {
 			c.Client = connect(t, link.Addr)
 			c.Limits[0].Options = []client.Option{client.Lease(3 * time.Second)}
 			c.CancelOnHangUp = s.cancelOnHangUp
+			if s.neverConnects {
+				c.Upstream = stalledUpstream(t, arrived)
+			}
 		})
 		f.client = direct
 
@@ -689,6 +693,23 @@ func TestPermitLostInAnOutageIsReleasedOnlyIfTheUpstreamStops(t *testing.T) {
 	t.Run("with CancelOnHangUp", func(t *testing.T) {
 		outage(t, scenario{cancelOnHangUp: true}).await("releases", 1)
 	})
+	t.Run("before the upstream is connected", func(t *testing.T) {
+		outage(t, scenario{neverConnects: true}).await("releases", 1)
+	})
+}
+
+// stalledUpstream returns an upstream that never finishes its TLS handshake. It closes begun when the only one begins.
+func stalledUpstream(t *testing.T, begun chan<- struct{}) *url.URL {
+	server := httptest.NewUnstartedServer(nil)
+	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	server.TLS = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		close(begun)
+		<-t.Context().Done()
+		return nil, t.Context().Err()
+	}}
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	return must(url.Parse(server.URL))
 }
 
 func TestCallerThatSendsNoBodyGetsNoPermit(t *testing.T) {
