@@ -116,10 +116,10 @@ func TestHTTPSamplingWritesNothingToTheLog(t *testing.T) {
 	t.Parallel()
 	n := testserver.Start(t, "--history-interval", "1s")
 	n.Dial().MustDo("SEM.CREATE", "s", 2)
-	before := n.MustRaft().Applied
+	before := n.MustRaft().Last
 
 	newAPIClient(t, n).await("/semaphores/s/history", `"grants_per_second":0`)
-	if after := n.MustRaft().Applied; after != before {
+	if after := n.MustRaft().Last; after != before {
 		t.Errorf("the log has grown from %d to %d entries", before, after)
 	}
 }

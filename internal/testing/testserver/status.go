@@ -19,7 +19,8 @@ type RaftStatus struct {
 	Role      string // such as leader or follower
 	Term      int64
 	Leader    string // the leader's ID, or empty if the node knows no leader
-	Applied   int64  // the index of the last entry that the node has applied
+	Last      int64  // the index of the last entry in the node's log
+	Applied   int64  // the index of the last applied entry; Raft may raise it only after a client has its reply
 	ClusterID string
 }
 
@@ -35,6 +36,10 @@ func (n *Node) Raft() (RaftStatus, error) {
 	status.Term, err = strconv.ParseInt(fields["raft_term"], 10, 64)
 	if err != nil {
 		return RaftStatus{}, fmt.Errorf("node %v: raft_term: %w", n, err)
+	}
+	status.Last, err = strconv.ParseInt(fields["raft_last_index"], 10, 64)
+	if err != nil {
+		return RaftStatus{}, fmt.Errorf("node %v: raft_last_index: %w", n, err)
 	}
 	status.Applied, err = strconv.ParseInt(fields["raft_applied_index"], 10, 64)
 	if err != nil {
@@ -67,10 +72,10 @@ func (n *Node) MustRaft() RaftStatus {
 	return n.AwaitRaft("a reply", func(RaftStatus) bool { return true })
 }
 
-// AwaitCatchUp waits until the node has applied every entry that another node has applied by now.
+// AwaitCatchUp waits until the node has applied every entry that another node has in its log by now.
 func (n *Node) AwaitCatchUp(other *Node) {
 	n.t.Helper()
-	want := other.MustRaft().Applied
+	want := other.MustRaft().Last
 	n.AwaitRaft(fmt.Sprintf("entry %d applied", want), func(s RaftStatus) bool { return s.Applied >= want })
 }
 
