@@ -28,7 +28,7 @@ func blocking(owner scenario.Client, one, other string) string {
 	scenario.Must(err)
 	defer c.Close()
 	patient := scenario.Background(func() (*scenario.Grant, error) {
-		return acquireWaiting(context.Background(), c, other, "patient", fmt.Sprint(wait))
+		return acquireWaiting(context.Background(), c, other, "patient", wait)
 	})
 
 	begin := time.Now()
@@ -36,7 +36,8 @@ func blocking(owner scenario.Client, one, other string) string {
 	seconds := time.Since(begin).Seconds()
 	scenario.Check("an error", impatient != nil, true)
 	expireContext(c, one)
-	scenario.Until("both have left the queue", func() bool { return scenario.InfoField(owner, one, "waiters") == 0 })
+	cancelContext(c, one)
+	scenario.Until("all have left the queue", func() bool { return scenario.InfoField(owner, one, "waiters") == 0 })
 
 	scenario.Until("the patient one waits longer", func() bool { return scenario.Waited(owner, other, "patient") > longer })
 	scenario.Check("released", scenario.Send(owner, "SEM.RELEASE", other, "owner"), int64(1))
@@ -52,6 +53,15 @@ func blocking(owner scenario.Client, one, other string) string {
 func expireContext(c rueidis.Client, key string) {
 	ctx, cancel := context.WithTimeout(context.Background(), short)
 	defer cancel()
-	_, err := acquireWaiting(ctx, c, key, "ended", fmt.Sprint(wait))
+	_, err := acquireWaiting(ctx, c, key, "ended", wait)
+	scenario.Check("an error", err != nil, true)
+}
+
+// cancelContext runs a blocking wait until its context is canceled.
+func cancelContext(c rueidis.Client, key string) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	time.AfterFunc(200*time.Millisecond, cancel)
+	_, err := acquireWaiting(ctx, c, key, "canceled", wait)
 	scenario.Check("an error", err != nil, true)
 }

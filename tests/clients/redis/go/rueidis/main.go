@@ -103,7 +103,7 @@ func (c client) Acquire(ctx context.Context, key, holder string) (*scenario.Gran
 }
 
 func (c client) AcquireWaiting(ctx context.Context, key, holder string, wait int64) (*scenario.Grant, error) {
-	return acquireWaiting(ctx, c.Client, key, holder, fmt.Sprint(wait))
+	return acquireWaiting(ctx, c.Client, key, holder, wait)
 }
 
 func (c client) Renew(ctx context.Context, key, holder string, token int64) (int64, error) {

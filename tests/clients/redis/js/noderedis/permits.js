@@ -11,14 +11,16 @@ async function acquire(client, key, holder) {
 async function acquireWaiting(client, key, holder, wait) {
   const blocking = client.duplicate(); // a dedicated connection for the wait
   blocking.on('error', () => {}); // the pending command gets the error too
-  await blocking.connect();
+  const timeout = setTimeout(() => blocking.destroy(), Number(wait) + 5000); // or connect() would retry forever
   try {
+    await blocking.connect();
     const grant = await blocking.sendCommand(
       ['SEM.ACQUIRE', key, 'HOLDER', holder, 'CAPACITY', '8', 'LEASE', '30000', 'WAIT', `${wait}`]);
     if (!grant) return null; // the wait timed out
     const [, token, slot, lease] = grant;
     return { token, slot, lease };
   } finally {
+    clearTimeout(timeout);
     blocking.destroy(); // also leaves the queue
   }
 }
