@@ -21,3 +21,12 @@ check_crontab() {
   env --ignore-environment "${variables[@]}" sh -c "${job/report.sh/sleep 30} || true" |& matches 'sending signal TERM'
   restart_server
 }
+
+# check_backup SCRIPT runs the script with a gzip that starts later than semctl would stop a leftover process.
+check_backup() {
+  printf '#!/bin/sh\necho rows\n' >dump
+  chmod +x dump
+  echo 'gzip() { sleep 2; command gzip; }; exec > >(tee log) 2>&1' >prelude
+  BASH_ENV=prelude semctl run --sem backup --capacity 1 -- timeout --foreground 1m bash "$1"
+  gunzip <dump.gz | matches '^rows$'
+}
