@@ -112,7 +112,9 @@ func TestServerOutlivesTheReaderOfItsLog(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		return c.Close()
+		defer c.Close()
+		_, err = c.Do("PING") // the server also listens for a moment when it checks that its address is free
+		return err
 	})
 
 	// The server writes all its lines before it exits, so a write has failed by then.
