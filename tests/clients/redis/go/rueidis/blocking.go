@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -28,7 +29,7 @@ func blocking(owner scenario.Client, one, other string) string {
 	scenario.Must(err)
 	defer c.Close()
 	patient := scenario.Background(func() (*scenario.Grant, error) {
-		return acquireWaiting(context.Background(), c, other, "patient", wait)
+		return client{c}.AcquireWaiting(context.Background(), other, "patient", wait)
 	})
 
 	begin := time.Now()
@@ -54,12 +55,12 @@ func expireContext(c rueidis.Client, key string) {
 	ctx, cancel := context.WithTimeout(context.Background(), short)
 	defer cancel()
 	_, err := acquireWaiting(ctx, c, key, "ended", wait)
-	scenario.Check("an error", err != nil, true)
+	scenario.Check("the caller's error", errors.Is(err, context.DeadlineExceeded), true)
 }
 
-// cancelContext runs a blocking wait until its context is canceled.
+// cancelContext runs a blocking wait until its context is canceled, long before its deadline.
 func cancelContext(c rueidis.Client, key string) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
 	time.AfterFunc(200*time.Millisecond, cancel)
 	_, err := acquireWaiting(ctx, c, key, "canceled", wait)

@@ -99,11 +99,13 @@ func (c client) Transaction(ctx context.Context, commands [][]any) (replies []an
 }
 
 func (c client) Acquire(ctx context.Context, key, holder string) (*scenario.Grant, error) {
-	return acquire(ctx, c.Client, key, holder)
+	grant, err := acquire(ctx, c.Client, key, holder)
+	return (*scenario.Grant)(grant), err
 }
 
 func (c client) AcquireWaiting(ctx context.Context, key, holder string, wait int64) (*scenario.Grant, error) {
-	return acquireWaiting(ctx, c.Client, key, holder, wait)
+	grant, err := acquireWaiting(ctx, c.Client, key, holder, wait)
+	return (*scenario.Grant)(grant), err
 }
 
 func (c client) Renew(ctx context.Context, key, holder string, token int64) (int64, error) {
