@@ -85,6 +85,15 @@ func TestSemctlTerminalIsRestoredIfJobCannotStart(t *testing.T) {
 	term.Await("[5]")
 }
 
+func TestSemctlReportOfLeftoversDoesNotSuspendIt(t *testing.T) {
+	t.Parallel()
+	s := startJobServer(t)
+	term := s.shell()
+	term.Enter(`stty tostop; semctl run --sem jobs --grace 500ms -- sh -c 'trap "" TERM; sleep 300 &'; echo result $?`)
+	term.Await("the command exited", "result 0")
+	s.wantIdle()
+}
+
 func TestSemctlConfirmationPrompt(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
