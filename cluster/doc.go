@@ -10,6 +10,7 @@
 //	statemachine.go  every node applies the committed entry to its fsm.State
 //	replies.go       the node that got the request completes the call
 //	waiters.go       a queued SEM.ACQUIRE waits for the entry that grants it
+//	barrier.go       a node that was cut off or frozen confirms the grant first
 //
 // Reads take the same path, which makes them linearizable. Only the history's samples bypass it (local.go).
 //

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/semserver/semserver/internal/testing/netfault"
 	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -94,6 +95,34 @@ func TestWaiterKeepsPositionAfterNodeCrash(t *testing.T) {
 			c.AwaitQueue("lock", "w0", "w1", "w2")
 			waiters[1] = reconnected
 			expectGrantOrder(t, c, waiters, "w0", "w1", "w2")
+		})
+	}
+}
+
+// The permit is granted before the leader declares the follower lost, so the follower later finds the grant in its log.
+func TestReturningNodeHandsOutNoExpiredGrant(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*testserver.Cluster, *testserver.Node){
+		"cut off": func(c *testserver.Cluster, n *testserver.Node) { c.Partition(netfault.Rule{Cut: true}, n) },
+		"frozen":  func(_ *testserver.Cluster, n *testserver.Node) { n.Pause() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := startCluster(t, 3)
+			leader := cluster.Leader()
+			follower := cluster.Without(leader)[0]
+			c, waiter := leader.Dial(), follower.Dial()
+			c.Acquire("lock", "CAPACITY", 1, "HOLDER", "a", "LEASE", 60_000)
+			waiter.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "b", "LEASE", 5000, "WAIT", 120_000)
+			c.AwaitQueue("lock", "b")
+
+			fail(cluster, follower)
+			c.Want(1, "SEM.RELEASE", "lock", "a")
+			c.Acquire("lock", "HOLDER", "c", "LEASE", 60_000, "WAIT", 60_000)
+			cluster.Network.Heal()
+			follower.Resume()
+
+			waiter.WantError("UNCERTAIN")
 		})
 	}
 }
