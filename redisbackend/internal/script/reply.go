@@ -20,7 +20,7 @@ type Reply struct {
 	// Results are the results of operations, and events, in the order in which they happened. Redis limits the
 	// work per call, so it may execute only the first operations, or none.
 	Results []Result
-	// Age is the time since the call was executed. It is 0 unless the reply was stored.
+	// Age is the time since the call was executed, or an upper bound. Redis sends 0 unless the reply was stored.
 	Age time.Duration
 	// Resync means that Redis may have dropped the server's waiters. It has executed no operation.
 	Resync bool
