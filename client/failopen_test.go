@@ -69,6 +69,7 @@ func TestRequestsOverFailOpenLimitKeepRetrying(t *testing.T) {
 
 		time.Sleep(5 * time.Minute)
 		synctest.Wait()
+		slices.Sort(starts) // requests take a free place in no fixed order
 		wantEqual(t, "starts", fmt.Sprint(starts), "[0s 0s 1m0s 1m0s 2m0s]")
 		wantEqual(t, "entries left", len(c.failOpen.running), 0)
 	})
