@@ -3,6 +3,7 @@ package httpapi
 import (
 	"crypto/tls"
 	"net"
+	"net/http"
 	"testing"
 )
 
@@ -45,14 +46,16 @@ func TestDisconnectedLongPollLeavesTheQueue(t *testing.T) {
 
 func TestGrantToADisconnectedClientIsRevoked(t *testing.T) {
 	onEveryListener(t, func(f *fixture, leave func(net.Conn)) {
-		closed := make(chan struct{})
-		f.afterDo.Store(new(func() { <-closed }))
+		// Hold the grant back until net/http has noticed the disconnect. It reads a close_notify in a goroutine of its own.
+		routes := f.api.http.Handler
+		f.api.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			f.afterDo.Store(new(func() { <-r.Context().Done() }))
+			routes.ServeHTTP(w, r)
+		})
 		acquire := f.send("POST " + sem + `/acquire {"holder":"h","persist":true}`)
 		f.awaitUsage(1, 0)
 
 		leave(acquire.Conn)
-		f.send("GET /livez").want(200) // follows the FIN through the loopback interface
-		close(closed)
 
 		f.awaitUsage(0, 0)
 	})
