@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/cluster/internal/batcher"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/internal/testing/semtest"
 	"github.com/semserver/semserver/semaphore"
@@ -217,6 +218,96 @@ func TestDirectGrantIsConfirmedAfterItsWaitHasEnded(t *testing.T) {
 		catchUp()
 		if got := outcome(replies); got.Value != nil || got.Err != nil {
 			t.Errorf("got %+v, %v, want a timeout", got.Value, got.Err)
+		}
+	})
+}
+
+func TestAsyncGrantIsConfirmedLongAfterItsWaitHasEnded(t *testing.T) {
+	const (
+		fault        = maxSilence + time.Second // less than Config.Hold, after which the call gets UNCERTAIN
+		confirmation = batcher.UncertainAfter / 2
+	)
+	for name, test := range map[string]struct {
+		capacity int64 // "a" has one permit, and releases it right after the request
+		lease    time.Duration
+	}{
+		"direct and valid":   {2, testLease},
+		"direct and expired": {2, time.Second},
+		"queued and valid":   {1, testLease},
+		"queued and expired": {1, time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLeader(t, func(t *testing.T, c *fakeRaft) {
+				c.capacity(test.capacity)
+				c.grant("a")
+				request := forLease(test.lease)
+				request.Wait = time.Second
+				request.Async = true
+
+				c.hold()
+				replies := c.send(request, releaseA())
+				time.Sleep(fault)
+				c.flush()
+				time.Sleep(confirmation)
+				c.release()
+
+				got := outcome(replies)
+				if test.lease > fault {
+					if lease := c.granted(got).Lease; lease > test.lease-fault+moment {
+						t.Errorf("got a lease of %v, want at most %v", lease, test.lease-fault)
+					}
+				} else if got.Value != nil || got.Err != nil {
+					t.Errorf("got %+v, %v, want a timeout", got.Value, got.Err)
+				}
+			})
+		})
+	}
+}
+
+func TestUnansweredConfirmationEndsInTime(t *testing.T) {
+	const (
+		wait  = maxSilence
+		fault = wait + batcher.UncertainAfter/2
+	)
+	for name, test := range map[string]struct {
+		async bool
+		want  time.Duration
+	}{
+		"blocking": {false, wait + batcher.UncertainAfter},
+		"ASYNC":    {true, fault + batcher.UncertainAfter},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLeader(t, func(t *testing.T, c *fakeRaft) {
+				c.capacity(1)
+				request := forLease(testLease)
+				request.Wait = wait
+				request.Async = test.async
+
+				start := time.Now()
+				replies := c.delay(request, fault)
+				c.flush()
+				c.wantUncertain(outcome(replies))
+				if took := time.Since(start); (took - test.want).Abs() > moment {
+					t.Errorf("got the reply after %v, want %v", took, test.want)
+				}
+			})
+		})
+	}
+}
+
+func TestAsyncWaitGetsNoMoreTimeWithoutASilence(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+		c.grant("a")
+		request := forHolder("b", moment)
+		request.Async = true
+
+		start := time.Now()
+		replies := c.delay(request, batcher.UncertainAfter/2)
+		c.flush()
+		c.wantUncertain(outcome(replies))
+		if took, limit := time.Since(start), request.Wait+time.Second; took > limit {
+			t.Errorf("got the reply after %v, want at most %v", took, limit)
 		}
 	})
 }
