@@ -15,12 +15,16 @@ import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Stream;
 import javax.net.ssl.*;
 import org.redisson.api.*;
 import org.springframework.beans.factory.annotation.Value;
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.task.TaskExecutionAutoConfiguration;
 import org.springframework.context.annotation.*;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
 
 /** Surrounds a block of Java from a page. The names are fields, so that a block can declare its own. */
 class Example {
@@ -99,12 +103,43 @@ class Example {
     }
 
     static class Spring {
-        /** Starts an application with this configuration, and works with a permit of its semaphore. */
+        private static final AtomicInteger endedJobs = new AtomicInteger();
+        private static DistributedSemaphore semaphore;
+
+        /**
+         * Starts an application with this configuration, and works with a permit of its semaphore. Then it leaves 20 jobs
+         * to the executor of {@code @Async}, which has to finish them while the JVM exits.
+         */
         static void run(Class<?> configuration) throws Exception {
-            System.setProperty("semserver.addresses", "sem-1,sem-2,sem-3");
-            try (var context = new AnnotationConfigApplicationContext(configuration);
-                    Permit permit = context.getBean(DistributedSemaphore.class).acquire()) {
+            SpringApplication.getShutdownHandlers().add(Spring::report); // the first handler runs last
+            var context = new SpringApplication(TaskExecutionAutoConfiguration.class, configuration).run(
+                    "--semserver.addresses=sem-1,sem-2,sem-3",
+                    "--spring.task.execution.shutdown.await-termination=true",
+                    "--spring.task.execution.shutdown.await-termination-period=60s");
+            semaphore = context.getBean(DistributedSemaphore.class);
+            try (Permit permit = semaphore.acquire()) {
                 work();
+            }
+
+            ExecutorService pool = context.getBean(ThreadPoolTaskExecutor.class).getThreadPoolExecutor();
+            for (int i = 0; i < 20; i++) {
+                pool.submit(() -> {
+                    try (Permit permit = semaphore.acquire()) {
+                        while (!pool.isShutdown()) {
+                            Thread.sleep(10);
+                        }
+                    }
+                    return endedJobs.incrementAndGet();
+                });
+            }
+        }
+
+        private static void report() {
+            System.out.println(endedJobs + " jobs have ended.");
+            try {
+                semaphore.acquireAsync().join();
+            } catch (CompletionException e) {
+                System.out.println(e.getCause().getMessage());
             }
         }
     }

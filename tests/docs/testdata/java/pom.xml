@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What the Java blocks use: Spring, and Redisson for docs/guides/migrate.md. -->
+<!-- What the Java blocks use: Spring Boot, and Redisson for docs/guides/migrate.md. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.semserver</groupId>
@@ -13,9 +13,9 @@
       <version>4.7.0</version>
     </dependency>
     <dependency>
-      <groupId>org.springframework</groupId>
-      <artifactId>spring-context</artifactId>
-      <version>6.2.11</version>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-autoconfigure</artifactId>
+      <version>4.2.0</version>
     </dependency>
   </dependencies>
 </project>
