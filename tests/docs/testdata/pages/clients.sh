@@ -19,6 +19,22 @@ check_that_every_end_frees_the_permit() {
   has_field ends in_use 0
 }
 
+# check_that_threads_can_share_an_object calls one Permit from eight threads. With one holder ID, none of them would wait.
+check_that_threads_can_share_an_object() {
+  ruby -r ./permit -e '
+    permit = Permit.new("shared", capacity: 2)
+    threads = Array.new(8) do
+      Thread.new { permit.hold { sleep 0.1 until File.exist?("finish-shared") } }
+    end
+    threads.each(&:join)' &
+  await has_field shared waiters 6
+  has_field shared in_use 2
+
+  touch finish-shared
+  wait $!
+  has_field shared in_use 0
+}
+
 # check_that_revoked_job_stops releases a job's permit, so that its next renewal returns 0.
 check_that_revoked_job_stops() {
   ruby "$job" revoked &>revoked.log &
