@@ -21,10 +21,11 @@ import (
 // faults take seconds. Raft and all of a node's parts are the real ones; disks and the network are in
 // memory. A node can be killed and started again on its disk, and each link can be cut.
 type simCluster struct {
-	t     *testing.T
-	seed  uint64
-	nodes []*simNode
-	began time.Time
+	t          *testing.T
+	seed       uint64
+	diskStalls bool // some fsyncs take long enough to cause an election
+	nodes      []*simNode
+	began      time.Time
 
 	mu        sync.Mutex
 	checksums map[uint64]uint64 // by log index
@@ -54,8 +55,11 @@ type simPipe struct {
 
 func (b *simCluster) name(i int) string { return fmt.Sprintf("n%d", i) }
 
-func newSimCluster(t *testing.T, seed uint64, count int) *simCluster {
-	b := &simCluster{t: t, seed: seed, began: time.Now(), checksums: make(map[uint64]uint64), pipes: make(map[*simPipe]struct{})}
+func newSimCluster(t *testing.T, seed uint64, count int, diskStalls bool) *simCluster {
+	b := &simCluster{
+		t: t, seed: seed, diskStalls: diskStalls, began: time.Now(),
+		checksums: make(map[uint64]uint64), pipes: make(map[*simPipe]struct{}),
+	}
 	r := rand.New(rand.NewPCG(seed, 1))
 	for i := range count {
 		b.nodes = append(b.nodes, &simNode{
@@ -89,7 +93,7 @@ func (b *simCluster) start(bn *simNode) {
 	_, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(bn.name), time.Second)
 	power := make(power)
 	r := rand.New(rand.NewPCG(b.seed, uint64(time.Since(b.began))+uint64(bn.name[1])))
-	store := storage.New(slowDisk{bn.store, power, r}, bn.store, bn.snapshots, storage.Options{})
+	store := storage.New(slowDisk{bn.store, power, r, b.diskStalls}, bn.store, bn.snapshots, storage.Options{})
 	n := &Node{cfg: cfg, id: bn.name, store: store}
 	n.buildRequestPath(fakePeers{node: n, dial: b.dial})
 	var err error
@@ -230,6 +234,18 @@ func (b *simCluster) breakPipes(broken func(*simPipe) bool) {
 	}
 }
 
+// cutStream ends a follower's stream to the leader, and refuses new ones until restore is called. Raft is not affected.
+func (b *simCluster) cutStream(follower, leader *simNode) (restore func()) {
+	setCut := func(cut bool) {
+		follower.mu.Lock()
+		defer follower.mu.Unlock()
+		follower.cut[leader.name] = cut
+	}
+	setCut(true)
+	b.breakPipes(func(p *simPipe) bool { return p.from == follower.name })
+	return func() { setCut(false) }
+}
+
 // leader returns the node that leads, or nil.
 func (b *simCluster) leader() *simNode {
 	for _, bn := range b.nodes {
@@ -261,14 +277,15 @@ func (p power) failed() bool {
 // slowDisk fsyncs after a random delay. It is not safe for concurrent writes.
 type slowDisk struct {
 	*raft.InmemStore
-	power power
-	r     *rand.Rand
+	power  power
+	r      *rand.Rand
+	stalls bool
 }
 
 // StoreLogs implements raft.LogStore.
 func (d slowDisk) StoreLogs(entries []*raft.Log) error {
 	fsync := time.Duration(d.r.Int64N(int64(10 * time.Millisecond)))
-	if d.r.IntN(10) == 0 {
+	if d.stalls && d.r.IntN(10) == 0 {
 		fsync *= 50
 	}
 	select {

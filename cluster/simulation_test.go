@@ -45,7 +45,7 @@ func TestGuaranteesHoldUnderFaults(t *testing.T) {
 }
 
 func underFaults(t *testing.T, seed uint64) {
-	b := newSimCluster(t, seed, 3+2*int(seed%2))
+	b := newSimCluster(t, seed, 3+2*int(seed%2), true)
 	defer b.stop()
 	h := &history{}
 	b.settle()
@@ -78,6 +78,63 @@ func underFaults(t *testing.T, seed uint64) {
 		t.Error(fault)
 	}
 	t.Logf("%d grants, %d waits; run again with -fault-seed=%d", len(h.grants), len(h.places), seed)
+}
+
+// withQueueAtFollower runs a test on three nodes whose streams are a few seconds old. "a" holds the only permit. The first
+// waiter is at the follower, and would lose its place if that were declared lost. The second one is at the leader.
+func withQueueAtFollower(t *testing.T, test func(t *testing.T, b *simCluster, leader, follower *simNode, queue []*semaphore.Waiting)) {
+	inBubble(t, func(t *testing.T) {
+		b := newSimCluster(t, 1, 3, false)
+		defer b.stop()
+		b.settle()
+		time.Sleep(3 * time.Second)
+		leader := b.leader()
+		follower := b.nodes[0]
+		if follower == leader {
+			follower = b.nodes[1]
+		}
+
+		exhaust(t, leader.node)
+		first := forHolder("first", time.Minute)
+		first.GeneratedHolder = true
+		queue := []*semaphore.Waiting{do(t, follower.node, first).(*semaphore.Waiting), enqueue(t, leader.node, "second")}
+		test(t, b, leader, follower, queue)
+	})
+}
+
+func TestWaitersOfALiveNodeKeepTheirPlacesWhenItsStreamIsCut(t *testing.T) {
+	withQueueAtFollower(t, func(t *testing.T, b *simCluster, leader, follower *simNode, queue []*semaphore.Waiting) {
+		restore := b.cutStream(follower, leader)
+		time.Sleep(300 * time.Millisecond)
+		do(t, leader.node, releaseA())
+		if info := inspect(t, leader.node); info.Holders != 0 || info.Waiters != 2 {
+			t.Errorf("without the stream: got %d holders and %d waiters, want 0 and 2", info.Holders, info.Waiters)
+		}
+
+		restore()
+		granted(t, queue[0])
+		do(t, leader.node, semaphore.Release{Key: "k", Holder: "first"})
+		granted(t, queue[1])
+	})
+}
+
+func TestFlappingStreamPausesAQueueOnlyOnce(t *testing.T) {
+	withQueueAtFollower(t, func(t *testing.T, b *simCluster, leader, follower *simNode, queue []*semaphore.Waiting) {
+		for range 5 {
+			b.breakPipes(func(p *simPipe) bool { return p.from == follower.name })
+			time.Sleep(500 * time.Millisecond)
+		}
+
+		restore := b.cutStream(follower, leader)
+		time.Sleep(300 * time.Millisecond)
+		do(t, leader.node, releaseA())
+		if info := inspect(t, leader.node); info.Holders != 1 || info.Waiters != 1 {
+			t.Errorf("without the stream: got %d holders and %d waiters, want 1 and 1", info.Holders, info.Waiters)
+		}
+
+		restore()
+		granted(t, queue[0])
+	})
 }
 
 // settle waits until every node is up and ready.

@@ -9,7 +9,7 @@ package fsm
 //
 //   - deadlines that have passed (expiry.go),
 //   - waiters that fit, and queues and groups that must be reviewed after a change of limits (waitqueue.go), and
-//   - waiters of a lost process that are not marked yet (lostnode.go).
+//   - waiters of a lost process that are not marked yet, and queues that a former suspect has paused (lostnode.go).
 //
 // A request never waits for the backlog. It works on that of its semaphore while it has steps, and is then executed.
 // If some backlog remains, the request sees that the leases and waits of other holders end late, and that their grants

@@ -8,6 +8,7 @@
 //   - A batch is a list of requests from one process. A log entry carries any number of batches.
 //   - A ticket is the process ID and the sequence number of a request. It identifies the request in later entries.
 //   - A process is lost when the leader declares it so ([Entry.Disconnect]), or its node restarts or is removed.
+//   - A suspect is a process that has no stream to the leader, and is not lost yet ([Entry.Suspect], [TermStart]).
 //   - The sweep is the step of Apply that processes the deadlines that have passed, and the rest of the backlog.
 //   - The backlog is the work that did not fit into the work limit of its entry (backlog.go).
 //   - A throttle is the rate, the budget and the pause of a semaphore or of a group (throttle.go, bucket.go).

@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -233,4 +235,195 @@ func TestResumeIsSupersededByANewerGrant(t *testing.T) {
 	n.at(12, release("a"))
 	n.process = 2
 	wantCode(t, n.at(20, b), semaphore.CodeSuperseded)
+}
+
+// withWaitersOfTwoNodes returns a node where "a" holds the only permit. "b" waits through process 2, and "c" waits behind
+// it through process 1.
+func withWaitersOfTwoNodes(t *testing.T) *node {
+	t.Helper()
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
+	n.grant(n.at(0, acquire("a", 1, 0, 0)))
+	n.process = 2
+	wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
+	n.process = 1
+	wantQueued(t, n.at(0, acquire("c", 1, 0, time.Minute)))
+	return n
+}
+
+// pausedBySuspect is withWaitersOfTwoNodes after process 2 has become a suspect, and "a" has released its permit.
+func pausedBySuspect(t *testing.T) *node {
+	t.Helper()
+	n := withWaitersOfTwoNodes(t)
+	n.suspect(2)
+	n.at(0, release("a"))
+	n.wantGranted()
+	return n
+}
+
+func (n *node) suspect(process uint64) Result {
+	n.t.Helper()
+	e := NewEntry(NewestVersion, testTerm)
+	e.Suspect(process)
+	return n.apply(e.Seal(n.s.Now(), n.wall))
+}
+
+// startTerm makes a process the leader.
+func (n *node) startTerm(process uint64) Result {
+	n.t.Helper()
+	return n.apply(EncodeTermStart(TermStart{NewestVersion, testTerm, nodeOf(process), process, testGrace}))
+}
+
+// connect connects a process of the node on which process 2 runs.
+func (n *node) connect(ms int64, process uint64) Result {
+	n.t.Helper()
+	e := NewEntry(NewestVersion, testTerm)
+	e.Connect(nodeOf(2), process, testGrace)
+	return n.apply(e.Seal(Time(ms*1000), n.wall))
+}
+
+// wantGranted checks the holders that the latest entry has reported grants for.
+func (n *node) wantGranted(want ...string) {
+	n.t.Helper()
+	if got := n.granted(); !slices.Equal(got, want) {
+		n.t.Fatalf("got grants to %v, want %v", got, want)
+	}
+}
+
+func TestQueuePausesWhenASuspicionBegins(t *testing.T) {
+	for name, begin := range map[string]func(*node) Result{
+		"the stream ends": func(n *node) Result { return n.suspect(2) },
+		"a term starts":   func(n *node) Result { return n.startTerm(1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := withWaitersOfTwoNodes(t)
+			if lost := begin(n).Disconnected; len(lost) != 0 {
+				t.Errorf("got the lost processes %v, want none", lost)
+			}
+
+			n.at(10, release("a"))
+			wantNil(t, n.at(10, acquire("newcomer", 1, 0, 0)))
+			if info := n.info(900, "k"); info.Holders != 0 || info.Waiters != 2 || info.LostNodeWaiters != 0 {
+				t.Errorf("got %+v, want no holder, and 2 waiters that are not disconnected", info)
+			}
+		})
+	}
+}
+
+func TestWaiterAheadOfASuspectGetsItsGrant(t *testing.T) {
+	n := withWaitersOfTwoNodes(t)
+	n.startTerm(2)
+
+	n.process = 2
+	n.at(20, release("a"))
+	n.wantGranted("b")
+	n.at(30, release("b"))
+	n.wantGranted()
+}
+
+func TestSuspectThatConnectsGetsItsGrant(t *testing.T) {
+	n := pausedBySuspect(t)
+	if lost := n.connect(10, 2).Disconnected; len(lost) != 0 {
+		t.Errorf("got the lost processes %v, want none", lost)
+	}
+	n.wantGranted("b")
+}
+
+func TestSuspectThatBecomesTheLeaderGetsItsGrant(t *testing.T) {
+	n := pausedBySuspect(t)
+	n.startTerm(2)
+	if !hasBacklog(n.s) {
+		t.Error("no entry is due, so the queue stays paused")
+	}
+	n.apply(NewEntry(NewestVersion, testTerm).Seal(10_000, 0))
+	n.wantGranted("b")
+}
+
+func hasBacklog(s *State) bool {
+	next, ok := s.NextDeadline()
+	return ok && next <= s.Now()
+}
+
+func TestQueueGoesOnAfterTheGraceWhenASuspectIsLost(t *testing.T) {
+	for name, lose := range map[string]func(*node){
+		"it is declared lost": func(n *node) { n.disconnect(0, 2, testGrace) },
+		"its node restarts":   func(n *node) { n.connect(0, 3) },
+		"its node is removed": func(n *node) { n.s.SetNodes([]string{nodeOf(1)}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := pausedBySuspect(t)
+			lose(n)
+			if info := n.info(0, "k"); info.Holders != 1 || info.Waiters != 1 {
+				t.Fatalf("got %+v, want the permit kept for b", info)
+			}
+			n.at(testGrace.Milliseconds())
+			n.wantGranted("c")
+		})
+	}
+}
+
+func TestLostProcessIsNoSuspect(t *testing.T) {
+	n := withWaitersOfTwoNodes(t)
+	n.suspect(2)
+	n.disconnect(0, 2, testGrace)
+	if n.s.findSession(2).suspected {
+		t.Error("the lost process is still a suspect")
+	}
+}
+
+func TestQueueGoesOnWhenTheSuspectsWaiterLeaves(t *testing.T) {
+	n := pausedBySuspect(t)
+	n.at(10, semaphore.Cancel{Key: "k", Holder: "b"})
+	if info := n.info(10, "k"); info.Holders != 1 || info.Waiters != 0 {
+		t.Errorf("got %+v, want c granted", info)
+	}
+}
+
+func TestSuspectsWaiterGetsItsGrantThroughAnotherNode(t *testing.T) {
+	n := pausedBySuspect(t)
+	n.at(10, acquire("b", 1, 0, time.Minute))
+	last := n.events[len(n.events)-1]
+	if _, granted := last.Reply.Value.(*semaphore.Grant); !granted || last.Ticket != n.last {
+		t.Errorf("got %+v, want a grant for the repeated request", last)
+	}
+}
+
+func TestSuspicionAndItsEndSurviveASnapshot(t *testing.T) {
+	n := pausedBySuspect(t)
+	n.s = mustReadSnapshot(t, snapshotOf(t, n.s))
+	n.at(10, semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(2)})
+	n.wantGranted()
+
+	n.startTerm(2) // ends the suspicion, but leaves the grant to the next entry
+	n.s = mustReadSnapshot(t, snapshotOf(t, n.s))
+	n.at(20)
+	n.wantGranted("b", "c")
+}
+
+// The sweep removes such waiters one by one, and each removal lets the next one have its turn.
+func TestWaitersWhoseGraceIsOverUseNoGrantOfARate(t *testing.T) {
+	const allowance = 10
+	for name, generated := range map[string]bool{"generated holders": true, "named holders": false} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			hourly := semaphore.Settings{Rate: semaphore.NewRate(allowance, time.Hour, allowance)}
+			n.at(0, semaphore.Create{Key: "k", Capacity: 1, Settings: hourly})
+			n.grant(n.at(0, acquire("a", 1, 0, 0)))
+			n.process = 2
+			for i := range allowance {
+				request := acquire(fmt.Sprint("dead", i), 1, 0, time.Minute)
+				request.GeneratedHolder = generated
+				wantQueued(t, n.at(0, request))
+			}
+			n.process = 1
+			wantQueued(t, n.at(0, acquire("c", 1, 0, time.Minute)))
+
+			n.suspect(2)
+			n.at(0, release("a"))
+			n.disconnect(0, 2, testGrace)
+
+			n.at(testGrace.Milliseconds())
+			wantNumber(t, n.at(100, release("c")), 1)
+		})
+	}
 }

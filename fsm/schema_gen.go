@@ -2410,6 +2410,9 @@ func packSessionChange(b []byte, v *sessionChange) []byte {
 	if v.grace != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa14"), int64(v.grace))
 	}
+	if v.suspect {
+		b = msgp.AppendBool(m.key(b, "\xa15"), v.suspect)
+	}
 	return m.end(b)
 }
 
@@ -2424,6 +2427,8 @@ func unpackSessionChange(u *unpacker) (v sessionChange) {
 			v.process = u.uint64()
 		case "4":
 			v.grace = time.Duration(u.int64())
+		case "5":
+			v.suspect = u.bool()
 		default:
 			u.unknown(key)
 		}
@@ -2734,6 +2739,9 @@ func packSession(b []byte, v *session) []byte {
 	if v.grace != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa14"), int64(v.grace))
 	}
+	if v.suspected {
+		b = msgp.AppendBool(m.key(b, "\xa15"), v.suspected)
+	}
 	return m.end(b)
 }
 
@@ -2748,6 +2756,8 @@ func unpackSession(u *unpacker) (v session) {
 			v.Session.Next = u.uint64()
 		case "4":
 			v.grace = time.Duration(u.int64())
+		case "5":
+			v.suspected = u.bool()
 		default:
 			u.unknown(key)
 		}

@@ -67,7 +67,7 @@ func (r *record) quarantinedItems() []quarantined {
 //
 // Invariant: a holder has at most one of a grant, a waiter and an absentee.
 // Invariant: between requests, every waiter that is next and that fits has been granted, unless rec.unserved or
-// rec.reviewing is set. See State.grantWaiters.
+// rec.reviewing is set, the queue is paused (State.mayBeGone), or a loss has yet to reach it. See State.grantWaiters.
 type semState struct {
 	rec *record
 	// Invariant: grants has the same members as rec.grants.

@@ -2,7 +2,9 @@ package faults
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testing/netfault"
 	"github.com/semserver/semserver/internal/testing/resptest"
@@ -97,6 +99,57 @@ func TestWaiterKeepsPositionAfterNodeCrash(t *testing.T) {
 			expectGrantOrder(t, c, waiters, "w0", "w1", "w2")
 		})
 	}
+}
+
+// The dead node's waiters never retry. A permit that went to one of them would stay there for the whole lease.
+func TestWaitersOfACrashedNodeKeepNoPermit(t *testing.T) {
+	t.Parallel()
+	for _, role := range []string{"leader", "follower"} {
+		t.Run(role, func(t *testing.T) {
+			t.Parallel()
+			cluster := startCluster(t, 3, "--waiter-grace", "1s")
+			leader := awaitOldStreams(t, cluster)
+			victim := leader
+			if role == "follower" {
+				victim = cluster.Without(leader)[0]
+			}
+			survivor := cluster.Without(victim)[0]
+			_, waiters := fillQueue(t, victim, victim, survivor)
+			c := survivor.Dial()
+
+			victim.Kill()
+			if victim != leader {
+				// A grant that is in flight at the crash cannot be saved.
+				testutil.Until(t, "the leader has seen the stream end", func() bool { return hasStreams(leader, 1) })
+			}
+			c.Want(1, "SEM.RELEASE", "lock", "x")
+
+			c.AwaitQueue("lock")
+			waiters[2].Granted()
+		})
+	}
+}
+
+// awaitOldStreams returns the leader of three nodes, once the followers' streams are so old that their end makes a suspect.
+func awaitOldStreams(t *testing.T, cluster *testserver.Cluster) (leader *testserver.Node) {
+	t.Helper()
+	testutil.Until(t, "a leader keeps both streams for two seconds", func() bool {
+		leader = cluster.Leader()
+		for range 20 {
+			if !hasStreams(leader, 2) {
+				return false
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		return true
+	})
+	return leader
+}
+
+// hasStreams reports whether exactly that many followers have a stream to the node.
+func hasStreams(node *testserver.Node, count int) bool {
+	metrics, err := node.Get("/metrics")
+	return err == nil && strings.Contains(metrics, fmt.Sprintf("\nsemserver_forwarding_followers %d\n", count))
 }
 
 // The permit is granted before the leader declares the follower lost, so the follower later finds the grant in its log.

@@ -17,6 +17,8 @@ const (
 	replyMargin = time.Second
 	// electionDelay is how much a leader change may extend a lease, in addition to the time without a leader.
 	electionDelay = time.Second
+	// lostAfter is how long a stream may be silent before it ends, and how long a node may be a suspect.
+	lostAfter = time.Second
 )
 
 // Config describes the cluster that produced a history.

@@ -102,6 +102,21 @@ func TestInvalidHistories(t *testing.T) {
 	}
 }
 
+func TestOnlyASuspectExcusesAPausedQueue(t *testing.T) {
+	for name, l := range map[string]history.Log{
+		"no fault or election": {Ops: refusedBehindWaiter()},
+		"election before the waiter": {
+			Ops: refusedBehindWaiter(), Elections: []history.Election{{Seen: 15 * time.Millisecond, Node: 1, Term: 2}},
+		},
+		"fault after the refusal": {Ops: refusedBehindWaiter(), Faults: []history.Fault{paused(second/2, second, 3)}},
+		"no other waiter":         {Ops: []history.Op{at(0, 1000, withWait(acquire("a"), second))}, Faults: []history.Fault{paused(0, second, 3)}},
+	} {
+		if Linearizable(l, testConfig(), timeout)[0].Linearizable {
+			t.Errorf("%s: the history is linearizable, want it not to be", name)
+		}
+	}
+}
+
 func violates(found []Violation, invariant string) bool {
 	for _, v := range found {
 		if v.Invariant == invariant {

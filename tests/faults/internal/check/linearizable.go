@@ -113,6 +113,9 @@ func (c *checker) step(o history.Op, ranks map[int64]int) step {
 	r := o.Result
 	switch {
 	case r.Outcome == history.Null && o.Kind == history.Acquire:
+		if c.mayBePaused(o) {
+			return step{} // permits may have been free
+		}
 		return step{effect: effectFull, permits: o.Permits, unresolved: c.unresolvedPermits(o.Call, o.Return)}
 	case r.Outcome != history.Done:
 		return step{}

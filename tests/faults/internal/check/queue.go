@@ -96,3 +96,40 @@ func (c *checker) keptPosition(requests, listings []history.Op) bool {
 		return w.Call < last.Call && last.Return < w.Call+minElapsed(last.Lease)
 	})
 }
+
+// mayBePaused reports whether o may have been behind a suspect's waiter. Faults and elections make suspects.
+func (c *checker) mayBePaused(o history.Op) bool {
+	for _, f := range c.log.Faults {
+		if c.mayBeBehindSuspect(o, f.From, f.To+lostAfter) {
+			return true
+		}
+	}
+	for _, e := range c.log.Elections {
+		if c.mayBeBehindSuspect(o, e.Seen-c.config.Slack, e.Seen) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayBeBehindSuspect is mayBePaused for a suspicion that begins during [from, to]. A suspect cannot queue requests, so its
+// waiter must have been sent by then, and must still wait during o.
+func (c *checker) mayBeBehindSuspect(o history.Op, from, to time.Duration) bool {
+	if o.Return < from || o.Call > to+lostAfter+c.config.Slack {
+		return false
+	}
+
+	for _, w := range c.ops {
+		if w.Call > min(to, o.Return) {
+			break
+		}
+		isOther := w.Client != o.Client || w.Call != o.Call
+		if w.Kind != history.Acquire || w.Wait == 0 || !isOther {
+			continue
+		}
+		if w.Return >= o.Call || c.mayHold(w.Holder, o.Call, o.Return) {
+			return true
+		}
+	}
+	return false
+}
