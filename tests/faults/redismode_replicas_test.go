@@ -3,6 +3,7 @@ package faults
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -41,6 +42,31 @@ func TestRedisModeCutOffMasterLosesNoGrant(t *testing.T) {
 func TestRedisModePlannedFailoverLosesNoGrant(t *testing.T) {
 	t.Parallel()
 	testSentinelFailover(t, func(s *redisd.Sentinels) { startFailover(t, s) })
+}
+
+// The Sentinel that leads a failover tells the others in a hello message, which they sometimes miss. Here they miss all of
+// them for longer than a server waits for a replica. The server's URL names only those two.
+func TestRedisModeLateSentinelsLoseNoGrant(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunProxiedSentinels(t)
+	p := newPartition(t, s)
+	p.sentinel.MustDo(t, "SENTINEL", "DEBUG", "PUBLISH-PERIOD", 100)
+	late := &redisd.Sentinels{Watchers: s.Watchers[1:]}
+	servers := redismode.StartServers(t, 2, late.URL())
+	awaitReplicasInSync(2, servers...)
+
+	wantNoLostGrant(t, servers, p.master, func() {
+		setHellos := func(rule string) {
+			for _, node := range slices.Concat(s.Servers, late.Watchers) {
+				node.MustDo(t, "ACL", "SETUSER", "minority", rule)
+			}
+		}
+		setHellos("-publish")
+		startFailover(t, s)
+		time.Sleep(4 * time.Second) // more than one grace for the promoted replica, and less than two
+		setHellos("+publish")
+		noError(t, s.Moved(p.master))
+	})
 }
 
 // A master hangs for longer than the servers wait for a replica. It comes back before the Sentinels name its successor.

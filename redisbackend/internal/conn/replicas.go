@@ -54,7 +54,7 @@ func (m *master) checkReplicas(following int, counter *writeCounter) (inSync int
 	if c.sentinels != nil {
 		m.excuseSilence(c.sentinels.masterAddr())
 	}
-	if confirmed >= m.awaitedReplicas || time.Since(m.confirmedAt) >= replicaGrace {
+	if confirmed >= m.awaitedReplicas || m.graceIsOver() {
 		m.awaitedReplicas = confirmed
 		m.confirmedAt = time.Now()
 		m.wasSilent = false
@@ -67,6 +67,20 @@ func (m *master) checkReplicas(following int, counter *writeCounter) (inSync int
 		return following
 	}
 	return m.awaitedReplicas
+}
+
+// graceIsOver reports whether calls may stop waiting for a replica. The grace is doubled while a Sentinel names another
+// master, because a Sentinel that has missed the news of a failover confirms the old master for two more seconds. It is
+// not extended further, because that Sentinel may be the outdated one.
+func (m *master) graceIsOver() bool {
+	waited := time.Since(m.confirmedAt)
+	if waited < replicaGrace {
+		return false
+	}
+	if m.client.sentinels == nil || waited >= 2*replicaGrace {
+		return true
+	}
+	return !m.client.sentinels.anyNamesOtherMaster()
 }
 
 // excuseSilence takes the time in which the master did not answer out of replicaGrace, apart from one healthInterval. A

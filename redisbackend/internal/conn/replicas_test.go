@@ -104,6 +104,54 @@ func TestMasterAtNewAddressGetsNoMoreGrace(t *testing.T) {
 	})
 }
 
+func TestReplicaGraceIsDoubledWhileASentinelNamesAnotherMaster(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunSentinels(t)
+	for _, sentinel := range s.Watchers {
+		// A busy machine must not cause a failover.
+		sentinel.MustDo(t, "SENTINEL", "SET", redisd.Master, "down-after-milliseconds", time.Hour.Milliseconds())
+	}
+	first := s.Watchers[0]
+	silent := s.Watchers[1]
+	dissenter := s.Watchers[2]
+	url := "redis-sentinel://" + first.Addr + "/" + redisd.Master
+	patient := open(t, url, func(o *Options) { o.Timeout = testutil.Timeout })
+	impatient := open(t, url, shortTimeout)
+
+	// Only the test uses this master and its list of Sentinels. One of them is out of reach when the list is made.
+	known := &sentinels{client: patient, hook: patient.sentinels.hook, addrs: []string{first.Addr}}
+	m := &master{client: &Client{sentinels: known}}
+	must(t, dissenter.Pause())
+	testutil.Until(t, "a Sentinel is out of reach", func() bool { return known.confirm() == nil && len(known.addrs) == 2 })
+	must(t, dissenter.Resume())
+
+	wantOver := func(when string, waited time.Duration, want bool) {
+		t.Helper()
+		m.confirmedAt = time.Now().Add(-waited)
+		if got := m.graceIsOver(); got != want {
+			t.Errorf("%s, after %v: the grace is over: got %v, want %v", when, waited, got, want)
+		}
+	}
+	wantOver("all agree", replicaGrace, true)
+
+	dissenter.MustDo(t, "SENTINEL", "REMOVE", redisd.Master)
+	wantOver("one knows no master", replicaGrace, true)
+
+	must(t, silent.Pause())
+	known.client = impatient
+	wantOver("one is silent", replicaGrace, true)
+
+	host, port, _ := strings.Cut(redisd.Run(t).Addr, ":")
+	dissenter.MustDo(t, "SENTINEL", "MONITOR", redisd.Master, host, port, 2)
+	known.client = patient
+	start := time.Now()
+	wantOver("one names another master", replicaGrace, false)
+	wantOver("one names another master", 2*replicaGrace, true)
+	if took := time.Since(start); took >= patient.opts.Timeout {
+		t.Errorf("the checks took %v, want them not to wait for the silent Sentinel", took)
+	}
+}
+
 // The master cannot tell a replica that has failed from one that the Cluster has promoted meanwhile.
 func TestSilentClusterMasterKeepsReplicaGrace(t *testing.T) {
 	t.Parallel()

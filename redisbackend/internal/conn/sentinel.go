@@ -106,6 +106,7 @@ type sentinels struct {
 	hook   *sentinelHook
 
 	addrs        []string  // the Sentinel that last confirmed the master, its peers, and those of the URL
+	unreached    []string  // that Sentinel's peers that were out of reach, but may return and lead a failover
 	askedAt      time.Time // when confirm last ran
 	mostReplicas int       // the highest number of replicas that has followed a master
 }
@@ -142,9 +143,10 @@ func (s *sentinels) confirm() error {
 
 	var reasons []string
 	for _, addr := range s.addrs {
-		peers, err := s.ask(addr, master)
+		peers, unreached, err := s.ask(addr, master)
 		if err == nil {
 			s.addrs = withoutDuplicates(slices.Concat([]string{addr}, peers, s.client.opts.Target.Addrs))
+			s.unreached = unreached
 			return nil
 		}
 		reasons = append(reasons, fmt.Sprintf("%s: %v", addr, err))
@@ -153,8 +155,9 @@ func (s *sentinels) confirm() error {
 }
 
 // ask returns an error unless the Sentinel at addr names master, and reaches a majority of the Sentinels. A failover
-// needs a majority too, so that Sentinel would learn of it. ask also returns the peers that the Sentinel reaches.
-func (s *sentinels) ask(addr, master string) (peers []string, err error) {
+// needs a majority too, so that Sentinel would learn of it. ask also returns the peers that the Sentinel reaches, and the
+// others.
+func (s *sentinels) ask(addr, master string) (peers, unreached []string, err error) {
 	ctx := s.client.ctx
 	name := s.client.opts.Target.Master
 	sentinel := s.connect(addr)
@@ -162,19 +165,22 @@ func (s *sentinels) ask(addr, master string) (peers []string, err error) {
 
 	hostAndPort, err := sentinel.GetMasterAddrByName(ctx, name).Result()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if len(hostAndPort) != 2 || net.JoinHostPort(hostAndPort[0], hostAndPort[1]) != master {
-		return nil, fmt.Errorf("its master is %v", hostAndPort)
+		return nil, nil, fmt.Errorf("its master is %v", hostAndPort)
 	}
 
 	others, err := sentinel.Sentinels(ctx, name).Result()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, other := range others {
+		peer := net.JoinHostPort(other["ip"], other["port"])
 		if isReached(other) {
-			peers = append(peers, net.JoinHostPort(other["ip"], other["port"]))
+			peers = append(peers, peer)
+		} else {
+			unreached = append(unreached, peer)
 		}
 	}
 
@@ -182,9 +188,38 @@ func (s *sentinels) ask(addr, master string) (peers []string, err error) {
 	reached := len(peers) + 1
 	total := len(others) + 1
 	if 2*reached <= total {
-		return nil, fmt.Errorf("it reaches only %d of %d Sentinels", reached, total)
+		return nil, nil, fmt.Errorf("it reaches only %d of %d Sentinels", reached, total)
 	}
-	return peers, nil
+	return peers, unreached, nil
+}
+
+// anyNamesOtherMaster asks all Sentinels at once, and ignores those that do not answer.
+//
+// It returns at the first other name. Waiting for a silent Sentinel in each check would look like a silence of the
+// master, and lengthen the grace; see excuseSilence.
+func (s *sentinels) anyNamesOtherMaster() bool {
+	master := s.masterAddr()
+	all := withoutDuplicates(slices.Concat(s.addrs, s.unreached))
+	answers := make(chan bool, len(all))
+	for _, addr := range all {
+		s.client.wg.Go(func() { answers <- s.namesOtherMaster(addr, master) })
+	}
+
+	for range all {
+		if <-answers {
+			return true
+		}
+	}
+	return false
+}
+
+// namesOtherMaster reports whether the Sentinel at addr answers, and names another address than master.
+func (s *sentinels) namesOtherMaster(addr, master string) bool {
+	sentinel := s.connect(addr)
+	defer sentinel.Close() //nolint:errcheck // it has only read
+
+	hostAndPort, err := sentinel.GetMasterAddrByName(s.client.ctx, s.client.opts.Target.Master).Result()
+	return err == nil && len(hostAndPort) == 2 && net.JoinHostPort(hostAndPort[0], hostAndPort[1]) != master
 }
 
 // isReached reports whether a Sentinel has recently heard from a peer, which is an element of SENTINEL SENTINELS.
