@@ -2,7 +2,9 @@
 the functions of its example. A client provides send, pipeline, transaction and close."""
 
 import sys
+from unittest import mock
 
+import redis
 from helpers import Background, check, fields, info_fields, row, until, variable, waited
 from long_wait import long_wait
 
@@ -91,6 +93,14 @@ class Scenario:
     def renew(self):
         check("lease", self.library.renew(self.client, self.a, "second", self.second), 30_000)
         check("lease with an old token", self.library.renew(self.client, self.a, "second", self.second - 1), 0)
+
+        # A node that is cut off rejects the renewal, but keeps the connection open.
+        connection = self.client.send("CLIENT", "ID")
+        client = self.client.redis
+        replies = [redis.exceptions.ClusterDownError("no leader"), mock.DEFAULT]
+        with mock.patch.object(client, "execute_command", wraps=client.execute_command, side_effect=replies):
+            check("lease after a retry", self.library.renew(self.client, self.a, "second", self.second), 30_000)
+        check("the retry has a new connection", self.client.send("CLIENT", "ID") != connection, True)
 
     def release_twice(self):
         check("with an old token", self.library.release(self.client, self.a, "second", self.second - 1), 0)
