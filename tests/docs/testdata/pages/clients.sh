@@ -44,6 +44,13 @@ check_that_revoked_job_stops() {
   rm work.log
 }
 
+# check_that_stopped_block_rolls_back stops blocks in several ways. None of them may print anything.
+check_that_stopped_block_rolls_back() {
+  ruby -w "$TESTDATA/pages/clients-stop.rb" &>stop.log || echo "exit status $?" >>stop.log
+  diff /dev/null stop.log
+  has_field stop in_use 0
+}
+
 # check_that_examples_survive_restarts stops the server, and then kills it. Meanwhile, permit.rb and the two examples for
 # redis-py each have one job that holds a permit, and one that waits.
 check_that_examples_survive_restarts() {
