@@ -1,5 +1,6 @@
 package docs;
 
+import static docs.Example.Reactor.*;
 import static docs.Example.Web.*;
 
 import com.sun.net.httpserver.HttpServer;
@@ -25,6 +26,8 @@ import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.task.TaskExecutionAutoConfiguration;
 import org.springframework.context.annotation.*;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskExecutor;
+import reactor.core.Disposable;
+import reactor.core.publisher.Mono;
 
 /** Surrounds a block of Java from a page. The names are fields, so that a block can declare its own. */
 class Example {
@@ -98,6 +101,65 @@ class Example {
                 return URI.create("http://localhost:8000");
             } catch (IOException e) {
                 throw new UncheckedIOException(e);
+            }
+        }
+    }
+
+    static class Reactor {
+        static volatile Duration limit = Duration.ofMinutes(1);
+        private static volatile Mono<String> service;
+
+        static Mono<String> callService() {
+            return service;
+        }
+
+        /** Ends subscriptions in every way. Each must take its own permit of "api", and free it. */
+        static void check(Mono<String> result) throws Exception {
+            awaitRelease(); // without a subscriber, it takes none
+
+            // The work succeeds.
+            service = Mono.fromCallable(() -> {
+                work();
+                return "done";
+            });
+            result.block();
+            awaitRelease();
+
+            // The work fails, and so does its retry.
+            service = Mono.error(new IOException());
+            result.retry(1).onErrorComplete(IOException.class).block();
+            awaitRelease();
+
+            // Five callers hang up during the work, and one while it waits.
+            service = Mono.never();
+            List<Disposable> callers = Stream.generate(result::subscribe).limit(5).toList();
+            awaitState(5, 0);
+            Disposable waiter = result.subscribe();
+            awaitState(5, 1);
+            waiter.dispose();
+            awaitState(5, 0);
+            callers.forEach(Disposable::dispose);
+            awaitRelease();
+
+            // The wait times out.
+            try (Permit all = api.permits(5).acquire()) {
+                limit = Duration.ofMillis(50);
+                result.onErrorComplete(TimeoutException.class).block();
+                awaitState(5, 0);
+            }
+        }
+
+        private static void awaitState(int inUse, int waiters) throws Exception {
+            long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(30);
+            while (true) {
+                SemaphoreInfo info = semserver.info("api");
+                if (info.inUse() == inUse && info.waiters() == waiters) {
+                    return;
+                }
+                if (System.nanoTime() - deadline > 0) {
+                    throw new TimeoutException("want " + inUse + " in use and " + waiters + " waiters, got " + info);
+                }
+                Thread.sleep(10);
             }
         }
     }

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What the Java blocks use: Spring Boot, and Redisson for docs/guides/migrate.md. -->
+<!-- What the Java blocks use: Spring Boot, Reactor, and Redisson for docs/guides/migrate.md. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.semserver</groupId>
@@ -7,6 +7,11 @@
   <version>1</version>
 
   <dependencies>
+    <dependency>
+      <groupId>io.projectreactor</groupId>
+      <artifactId>reactor-core</artifactId>
+      <version>3.8.5</version>
+    </dependency>
     <dependency>
       <groupId>org.redisson</groupId>
       <artifactId>redisson</artifactId>
