@@ -11,7 +11,7 @@ import (
 
 // replicaGrace is how long calls keep waiting for a replica that has stopped confirming writes. The replica may have
 // been promoted, and the Sentinels need time to say so. The grace is shorter than the default of --hold, so that
-// clients see only a delay when a replica fails.
+// clients see only a delay when a replica fails. A doubled grace is longer than that default; see graceIsOver.
 const replicaGrace = 3 * time.Second
 
 // errUnconfirmed is an unknown outcome: the master has run the call, but a failover could undo it.
