@@ -2,6 +2,7 @@
 the functions of its example. A client provides send, pipeline, transaction and close."""
 
 import sys
+import uuid
 from unittest import mock
 
 import redis
@@ -94,13 +95,32 @@ class Scenario:
         check("lease", self.library.renew(self.client, self.a, "second", self.second), 30_000)
         check("lease with an old token", self.library.renew(self.client, self.a, "second", self.second - 1), 0)
 
-        # A node that is cut off rejects the renewal, but keeps the connection open.
-        connection = self.client.send("CLIENT", "ID")
-        client = self.client.redis
-        replies = [redis.exceptions.ClusterDownError("no leader"), mock.DEFAULT]
-        with mock.patch.object(client, "execute_command", wraps=client.execute_command, side_effect=replies):
-            check("lease after a retry", self.library.renew(self.client, self.a, "second", self.second), 30_000)
-        check("the retry has a new connection", self.client.send("CLIENT", "ID") != connection, True)
+        # A node that is cut off rejects the renewal, but keeps the connection open. Up to version 5, redis-py has no class for that reply.
+        self.renew_after(redis.exceptions.ClusterDownError("no leader"))
+        self.renew_after(redis.ResponseError("CLUSTERDOWN no leader"))
+
+    def renew_after(self, error):
+        """Lets the first attempt of a renewal fail, on a client whose pool has two idle connections."""
+        name = uuid.uuid4().hex
+        shared = self.library.open("SEMSERVER_ADDR", client_name=name)
+
+        def connections():
+            return {c["id"] for c in self.client.send("CLIENT LIST") if c["name"] == name}
+
+        # While one connection waits, the pool opens a second one.
+        waiter = Background(shared.send, "SEM.ACQUIRE", self.a, "HOLDER", "pooled", "WAIT", WAIT)
+        until("pooled is queued", lambda: waited(shared, self.a, b"pooled") is not None)
+        self.client.send("SEM.CANCEL", self.a, "pooled")
+        waiter.result()
+        before = connections()
+        check("connections in the pool", len(before), 2)
+
+        with mock.patch.object(shared.redis, "execute_command", wraps=shared.redis.execute_command, side_effect=[error, mock.DEFAULT]):
+            check("lease after a retry", self.library.renew(shared, self.a, "second", self.second), 30_000)
+        check("new connections after the retry", len(connections() - before), 1)
+        until("the retry has closed a connection", lambda: not before <= connections())
+        check("connections that the retry has left open", len(connections() & before), 1)
+        shared.close()
 
     def release_twice(self):
         check("with an old token", self.library.release(self.client, self.a, "second", self.second - 1), 0)
