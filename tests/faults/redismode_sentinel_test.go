@@ -199,6 +199,56 @@ func TestRedisModeMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
 	}
 }
 
+// The machine of the master and of one Sentinel boots after a failover, and its network comes late. Until then, that
+// Sentinel names the old master, and at first claims to reach its peers.
+func TestRedisModeRebootedSentinelLeadsToNoSecondGrant(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunSentinels(t)
+	old := s.Servers[0]
+	local := &redisd.Sentinels{Watchers: s.Watchers[:1]}
+	peers := s.Watchers[1:]
+
+	local.Watchers[0].Kill()
+	old.Kill()
+	for _, peer := range peers {
+		view := &redisd.Sentinels{Servers: s.Servers, Watchers: []*redisd.Server{peer}}
+		noError(t, view.Moved(old))
+	}
+	for _, peer := range peers {
+		// The pause below must not cause another failover.
+		peer.MustDo(t, "SENTINEL", "SET", redisd.Master, "down-after-milliseconds", time.Hour.Milliseconds())
+	}
+	elsewhere := testserver.StartRedisMode(t, s.URL())
+	awaitReplicasInSync(1, elsewhere)
+	elsewhere.Dial().Acquire("k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
+
+	// The server starts first, so that it cannot miss the Sentinel's first seconds.
+	server := testserver.Config{Redis: local.URL()}.New(t)
+	server.Launch("--hold", shortHold)
+	testutil.Await(t, func() error {
+		_, err := server.Query("INFO")
+		return err
+	})
+	c := server.Dial()
+
+	for _, peer := range peers {
+		noError(t, peer.Pause())
+	}
+	noError(t, old.Start())
+	noError(t, local.Watchers[0].Start())
+	acquire := []any{"SEM.ACQUIRE", "k", "CAPACITY", 1, "HOLDER", "b"}
+	if got := c.MustDo(acquire...); !redismode.Unavailable(got) {
+		t.Fatalf("second acquire of the held lock: got %v, want CLUSTERDOWN", got)
+	}
+
+	for _, peer := range peers {
+		noError(t, peer.Resume())
+	}
+	if got := retry(c, acquire...); got != nil {
+		t.Errorf("second acquire of the held lock, once the network is up: got %v, want no grant", got)
+	}
+}
+
 // awaitHealthCheck waits until the only server of r has begun and finished a health check. That server must be idle,
 // because its calls increment the write counter too.
 func awaitHealthCheck(t *testing.T, r *redisd.Server) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -81,6 +82,60 @@ func TestFailedSentinelIsReplaced(t *testing.T) {
 			}
 			awaitMaster(t, c, "n", next)
 		})
+	}
+}
+
+func TestStartWithoutReplicasNeedsMostSentinels(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunSentinels(t)
+	for _, sentinel := range s.Watchers {
+		// A busy machine must not cause a failover.
+		sentinel.MustDo(t, "SENTINEL", "SET", redisd.Master, "down-after-milliseconds", time.Hour.Milliseconds())
+	}
+	first := s.Watchers[0]
+	second := s.Watchers[1]
+	third := s.Watchers[2]
+	c := open(t, sentinelURL(first.Addr), func(o *Options) { o.Timeout = testutil.Timeout })
+
+	// Only the test uses these lists of Sentinels. With a start in the future, a slow machine cannot use up the time limit.
+	future := time.Now().Add(time.Hour)
+	starting := func(at time.Time) *sentinels {
+		return &sentinels{client: c, hook: c.sentinels.hook, addrs: s.Addrs(), startedAt: at}
+	}
+	awaitPassedCheck := func(known *sentinels) {
+		t.Helper()
+		testutil.Await(t, func() error { return known.checkMaster(0, 0) })
+	}
+	wasReady := starting(future)
+	awaitPassedCheck(wasReady)
+
+	// The second Sentinel still talks to its peers, but no longer tells a client who the master is.
+	second.MustDo(t, "ACL", "SETUSER", "default", "-sentinel|get-master-addr-by-name")
+	wantOutcome(t, starting(future).confirmAtStart(), "ok", "")
+
+	// The third is outdated.
+	host, port, _ := strings.Cut(redisd.Run(t).Addr, ":")
+	third.MustDo(t, "SENTINEL", "REMOVE", redisd.Master)
+	third.MustDo(t, "SENTINEL", "MONITOR", redisd.Master, host, port, 2)
+	wantOutcome(t, starting(future).confirmAtStart(), "unavailable", "only 1 of 3 Sentinel addresses name it")
+
+	// The rule does not apply to a Client that has been ready, and ends at the time limit.
+	awaitPassedCheck(wasReady)
+	wantOutcome(t, starting(time.Now().Add(-2*replicaGrace)).confirmAtStart(), "ok", "")
+	start := time.Now()
+	awaitPassedCheck(starting(time.Time{}))
+	if took := time.Since(start); took < 2*replicaGrace {
+		t.Errorf("a start with one of three Sentinels took %v, want at least %v", took, 2*replicaGrace)
+	}
+
+	// One Sentinel that is outdated or silent does not delay a start.
+	second.MustDo(t, "ACL", "SETUSER", "default", "+@all")
+	wantOutcome(t, starting(future).confirmAtStart(), "ok", "")
+	must(t, third.Pause())
+	start = time.Now()
+	wantOutcome(t, starting(future).confirmAtStart(), "ok", "")
+	if took := time.Since(start); took >= c.opts.Timeout {
+		t.Errorf("the check took %v, want it not to wait for the silent Sentinel", took)
 	}
 }
 
