@@ -47,7 +47,7 @@ type Outcome string
 const (
 	// Done means that the request succeeded.
 	Done Outcome = "done"
-	// Null means that no permit was granted in time.
+	// Null means that no grant was delivered in time. One may have expired unseen.
 	Null Outcome = "null"
 	// Rejected means that the request failed and had no effect.
 	Rejected Outcome = "rejected"
