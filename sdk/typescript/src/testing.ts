@@ -3,7 +3,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
@@ -12,6 +12,7 @@ import { Client } from "./client.js";
 import { performance } from "./clock.js";
 import { SemserverError } from "./errors.js";
 import { Failover } from "./failover.js";
+import { closeSync, openSync } from "./fs.js";
 import { Lifetime } from "./lifetime.js";
 import type { Command, Reply } from "./resp.js";
 
