@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -11,6 +12,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/semserver/semserver/internal/session"
+	"github.com/semserver/semserver/server/internal/stream"
 )
 
 func TestMalformedInputDoesNotAffectOtherClients(t *testing.T) {
@@ -54,6 +58,9 @@ func FuzzConn(f *testing.F) {
 	}
 	f.Add("MULTI\r\nSEM.CREATE k 1\r\nHELLO\r\nEXEC\r\nSEM.ACQUIRE k\r\nSEM.ACQUIRE k WAIT 9999\r\nPING\r\n")
 	f.Fuzz(func(t *testing.T, data string) {
+		// The server stops reading a longer input while a command waits, and Go's fuzzer gives up after ten seconds.
+		data = data[:min(len(data), stream.BufferSize)]
+
 		fake := newFake()
 		s := New(fake, testConfig())
 		clientEnd, serverEnd := net.Pipe()
@@ -104,7 +111,16 @@ func FuzzPipeline(f *testing.F) {
 		random := sha256.Sum256([]byte{seed})
 		f.Add(append([]byte{0}, random[:]...), random[:seed%4])
 	}
+	for i := range commands {
+		f.Add(bytes.Repeat([]byte{byte(i)}, 2000), []byte{})
+	}
+
+	// The server delays each command of a client that has not logged in, and disconnects it at the login deadline.
+	// The program and its QUIT must end before then.
+	maxProgram := int(testConfig().HandshakeTimeout/session.WrongPasswordDelay) - 2
 	f.Fuzz(func(t *testing.T, program, chunkSizes []byte) {
+		program = program[:min(len(program), maxProgram)]
+
 		var pipeline, want string
 		inBubble(t, func(t *testing.T, r *testServer) {
 			c := r.pipe(t).noTimeout()
