@@ -168,6 +168,22 @@ func TestClientIsAnsweredFromAnInstalledSnapshot(t *testing.T) {
 	})
 }
 
+func TestPipelineIsAnsweredFromAnInstalledSnapshot(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(2)
+		c.hold()
+		sent := c.send(forHolder("a", 0), forHolder("b", 0))
+		c.install()
+		replies := <-sent
+		for i, holder := range []string{"a", "b"} {
+			if g := c.granted(replies[i]); g.Holder != holder {
+				t.Errorf("got a grant to %s, want %s", g.Holder, holder)
+			}
+		}
+		c.reelect()
+	})
+}
+
 // flushFirst commits the oldest pending entry.
 func (c *fakeRaft) flushFirst() {
 	c.mu.Lock()
