@@ -24,10 +24,12 @@ type generator struct {
 	throttled bool
 	// byClients makes it rare that an operator sets the capacity, after which CAPACITY has no effect.
 	byClients bool
+	// clockRuns is false for every fifth seed. No lease ends then, so the modes must agree in more details.
+	clockRuns bool
 }
 
 func newGenerator(seed uint64) generator {
-	return generator{Rand: rand.New(rand.NewPCG(seed, 0)), throttled: seed%2 == 1, byClients: seed%4 >= 2}
+	return generator{Rand: rand.New(rand.NewPCG(seed, 0)), throttled: seed%2 == 1, byClients: seed%4 >= 2, clockRuns: seed%5 > 0}
 }
 
 func pick[T any](g generator, choices ...T) T { return choices[g.IntN(len(choices))] }
@@ -43,7 +45,7 @@ func (g generator) owner() string   { return pick(g, "", "", "p1", "p2") }
 func (g generator) expectation() int64 { return pick[int64](g, 0, 0, lastSeen) }
 
 func (g generator) lease() time.Duration {
-	return pick(g, 0, 0, 150*time.Millisecond, 450*time.Millisecond, semaphore.Persist)
+	return pick(g, 0, 0, time.Millisecond, 150*time.Millisecond, 450*time.Millisecond, semaphore.Persist)
 }
 
 // duration draws a setting that is left out, switched off, or one of the given numbers of milliseconds.
@@ -58,8 +60,8 @@ func (g generator) duration(millis ...time.Duration) semaphore.OptionalDuration 
 func (g generator) settings() semaphore.Settings {
 	s := semaphore.Settings{
 		Lease:      g.duration(250, 650),
-		MaxLease:   g.duration(350, 750),
-		MaxHold:    g.duration(250, 550),
+		MaxLease:   g.duration(1, 350, 750),
+		MaxHold:    g.duration(1, 250, 550),
 		Quarantine: g.duration(130, 330),
 
 		// IDLE never passes here. Redis mode may notice the end of the last lease a second late, and then deletes later.
@@ -79,9 +81,42 @@ func (g generator) settings() semaphore.Settings {
 		var unset semaphore.OptionalRate
 		off := semaphore.OptionalRate{Set: true}
 		s.Rate = pick(g, unset, unset, off, semaphore.NewRate(8, 1013*ms, 0), semaphore.NewRate(4, 709*ms, 3))
-		s.Budget = pick(g, unset, off, semaphore.NewBudget(40, 1117*ms, 0), semaphore.NewBudget(20, 311*ms, 30))
+		budget := semaphore.NewBudget(pick[int64](g, 20, 40), pick(g, 311*ms, 622*ms, 1117*ms), pick[int64](g, 0, 20, 30))
+		s.Budget = pick(g, unset, off, budget, budget)
 	}
 	return s
+}
+
+// batch draws the requests of one call. Half of the acquires, releases and renewals are followed by the same request of
+// another holder, because the library has a fast path for such a run.
+func (g generator) batch() []any {
+	var batch []any
+	for range 1 + g.IntN(5) {
+		for request := g.request(); request != nil; request = g.repeat(request) {
+			batch = append(batch, request)
+		}
+	}
+	return batch
+}
+
+// repeat returns the next request of a run, or nil if the run ends.
+func (g generator) repeat(request semaphore.Request) semaphore.Request {
+	if g.oneIn(2) {
+		return nil
+	}
+	switch r := request.(type) {
+	case semaphore.Acquire:
+		r.Holder = g.holder()
+		return r
+	case semaphore.Release:
+		r.Holder = g.holder()
+		return r
+	case semaphore.Renew:
+		r.Holder = g.holder()
+		return r
+	default:
+		return nil
+	}
 }
 
 func (g generator) request() semaphore.Request {
@@ -104,9 +139,9 @@ func (g generator) request() semaphore.Request {
 	case 4:
 		return pick[semaphore.Request](g,
 			semaphore.Position{Key: "k", Holder: g.holder()},
-			semaphore.Check{Key: "k", Holder: g.holder(), Token: lastSeen},
-			semaphore.Holders{Key: "k", Count: 100},
-			semaphore.Waiters{Key: "k", Count: 100})
+			semaphore.Check{Key: "k", Holder: g.holder(), Token: pick[int64](g, 0, lastSeen, lastSeen)},
+			semaphore.Holders{Key: "k", Count: 1 + g.IntN(3), WithSlots: g.oneIn(2)},
+			semaphore.Waiters{Key: "k", Count: 1 + g.IntN(3)})
 	case 5:
 		return semaphore.Renew{Key: "k", Holder: g.holder(), Lease: g.lease(), Token: g.expectation()}
 	case 6, 7:
@@ -148,7 +183,7 @@ func (g generator) acquire() semaphore.Acquire {
 
 	// If several leases end in one step, cluster mode serves the queue after each, and Redis mode after all. A waiter
 	// without CAPACITY could notice that, because its capacity can fall when a holder leaves.
-	if r.Wait > 0 {
+	if r.Wait > 0 && g.clockRuns {
 		r.Create = true
 	}
 	if g.oneIn(4) && !g.byClients {

@@ -72,6 +72,22 @@ func (f *fixture) wantQueue(holders ...string) {
 	f.equal(fmt.Sprint(f.raw("ZRANGE", "k:queue", 0, -1)), fmt.Sprint(holders))
 }
 
+// checkKeys looks for entries that a holder or a waiter has left behind in the private keys.
+func (f *fixture) checkKeys() {
+	f.Helper()
+	const findLeftovers = `
+if #redis.call('ZDIFF', 2, 'k:leases', 'k:holders') > 0 then
+  return 'a lease has no holder'
+end
+if redis.call('HLEN', 'k:waiters') ~= redis.call('ZCARD', 'k:queue') + redis.call('ZCARD', 'k:absent') then
+  return 'a waiter is neither queued nor absent, or both'
+end
+if redis.call('EXISTS', 'k:holders') == 0 and redis.call('EXISTS', 'k:grants', 'k:slots', 'k:capacities') > 0 then
+  return 'a key has outlived the last holder'
+end`
+	f.equal(f.raw("EVAL", findLeftovers, 0), nil)
+}
+
 // server plays a semserver. It sends heartbeats from the moment that it has had a waiter.
 type server struct {
 	*fixture
@@ -80,6 +96,8 @@ type server struct {
 	call    Call
 	waiting bool
 	reply   *Reply // the last one
+
+	tokenFloor int64 // what checkTokens has seen
 }
 
 func (f *fixture) server(id string) *server {

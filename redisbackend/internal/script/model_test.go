@@ -16,8 +16,16 @@ import (
 
 var modelSeeds = flag.Uint64("model-seeds", 100, "compare with cluster mode for this many seeds")
 
-// TestAgreesWithClusterMode sends random batches to the library and to the state machine of cluster mode, and
-// compares all results and events. It fails if a request has a field that was never drawn, such as a new setting.
+// inspection shows the whole state of the semaphore.
+var inspection = []any{
+	semaphore.Inspect{Key: "k"},
+	semaphore.Holders{Key: "k", Count: 100, WithSlots: true},
+	semaphore.Waiters{Key: "k", Count: 100},
+}
+
+// TestAgreesWithClusterMode sends random batches to the library and to the state machine of cluster mode, and compares
+// all results and events, and the state after each batch. It fails if a request has a field that was never drawn, such
+// as a new setting.
 func TestAgreesWithClusterMode(t *testing.T) {
 	f := newFixture(t)
 	f.limits.MaxWaiters = 3
@@ -28,25 +36,44 @@ func TestAgreesWithClusterMode(t *testing.T) {
 		g := newGenerator(seed)
 		state := fsm.New()
 		a := f.server("a")
+		neighbor := f.server("a")
+		neighbor.session = neighbor.caller.NewSession("neighbor")
 		clusterClient := newModeClient()
 		redisClient := newModeClient()
+		withSlots := !g.clockRuns // Redis mode may free the slot of an expired lease later
 
 		var history []string
 		for range 40 {
-			f.advance(pick(g, 0, 0, step))
-			batch := make([]any, 1+g.IntN(6))
-			for i := range batch {
-				batch[i] = g.request()
-				drawn.add(batch[i])
-				history = append(history, fmt.Sprintf("\n%s %s", f.now.Format("05.0"), format(batch[i])))
+			if g.clockRuns {
+				f.advance(pick(g, 0, 0, step))
 			}
 
-			want := describe(clusterClient.learn(f.applyTo(state, clusterClient.fillIn(batch))))
-			got := describe(redisClient.learn(a.do(redisClient.fillIn(batch)...)))
+			// The library's variables outlive a call, but another semaphore must not notice that.
+			if g.oneIn(3) {
+				tickets := f.tickets
+				neighbor.do(g.batch()...)
+				f.tickets = tickets // cluster mode needs consecutive tickets
+			}
+
+			batch := g.batch()
+			for _, request := range batch {
+				drawn.add(request)
+				history = append(history, fmt.Sprintf("\n%s %s", f.now.Format("05.0"), format(request)))
+			}
+
+			var got, want []string
+			for _, requests := range [][]any{batch, inspection} {
+				want = append(want, clusterClient.describe(f.applyTo(state, clusterClient.fillIn(requests)), withSlots)...)
+				results := a.do(redisClient.fillIn(requests)...)
+				a.checkTokens(results)
+				got = append(got, redisClient.describe(a.reply, withSlots)...)
+			}
+			want = append(want, clusterClient.takeExpiries()...)
+			got = append(got, redisClient.takeExpiries()...)
 			if !reflect.DeepEqual(got, want) {
 				t.Fatalf("seed %d: %v\ngot  %q\nwant %q", seed, history, got, want)
 			}
-			a.checkInvariants()
+			a.checkInvariants(a.reply.Results)
 		}
 	}
 
@@ -89,7 +116,7 @@ type coverage map[string]bool
 var notCompared = []string{
 	"Group", "HasGroup", "Groups", "GroupLimit", "GroupRate", "GroupBudget", // Redis mode has no groups
 	"User", "Async", "GeneratedHolder", // the library never sees them
-	"Cursor", "WithSlots", // cursors and slots differ between the modes
+	"Cursor", // cursors differ between the modes
 }
 
 func (c coverage) add(request any) {
@@ -102,9 +129,13 @@ func (c coverage) add(request any) {
 type modeClient struct {
 	revision int64            // from the latest Inspect
 	tokens   map[string]int64 // of each holder's latest grant
+	tickets  map[int64]int64  // for each token, the first request that got it; that is the same in both modes
+	expiries []semaphore.Expiry
 }
 
-func newModeClient() *modeClient { return &modeClient{tokens: map[string]int64{}} }
+func newModeClient() *modeClient {
+	return &modeClient{tokens: map[string]int64{}, tickets: map[int64]int64{}}
+}
 
 // fillIn returns a copy of a batch in which the remembered numbers replace lastSeen.
 func (c *modeClient) fillIn(batch []any) []any {
@@ -138,21 +169,18 @@ func replaceLastSeen(drawn, seen int64) int64 {
 	return drawn
 }
 
-// learn remembers the numbers in results, and returns results.
-func (c *modeClient) learn(results []Result) []Result {
+// learn remembers the tokens in results.
+func (c *modeClient) learn(results []Result) {
 	for _, r := range results {
-		switch value := r.Value.(type) {
-		case *semaphore.Info:
-			c.revision = value.Revision
-		case *semaphore.Grant:
-			c.tokens[value.Holder] = max(c.tokens[value.Holder], value.Token)
+		if g, granted := r.Value.(*semaphore.Grant); granted && !g.Replayed {
+			c.tokens[g.Holder] = max(c.tokens[g.Holder], g.Token)
+			c.tickets[g.Token] = int64(g.Ticket.Number)
 		}
 	}
-	return results
 }
 
 // applyTo executes a batch in cluster mode, with the tickets that the next call will have.
-func (f *fixture) applyTo(state *fsm.State, batch []any) (results []Result) {
+func (f *fixture) applyTo(state *fsm.State, batch []any) *Reply {
 	var data []byte
 	for _, request := range batch {
 		data = fsm.AppendRequest(data, request.(semaphore.Request))
@@ -162,6 +190,7 @@ func (f *fixture) applyTo(state *fsm.State, batch []any) (results []Result) {
 	entry.Add(append(fsm.AppendBatch(nil, fsm.BatchHeader{Process: 1, First: f.tickets + 1, Requests: len(batch)}, f.limits, len(data)), data...))
 	out, err := state.Apply(entry.Seal(fsm.Time(f.now.UnixMicro()), 0), 1, func(uint64) bool { return true })
 	f.equal(err, nil)
+	var results []Result
 	for _, reply := range out.Batches[0].Replies {
 		results = append(results, Result{Reply: reply})
 	}
@@ -170,32 +199,56 @@ func (f *fixture) applyTo(state *fsm.State, batch []any) (results []Result) {
 			results = append(results, Result{Reply: event.Reply, Event: true, Ticket: event.Ticket.Number})
 		}
 	}
-	return results
+	return &Reply{Results: results, Expired: out.Expired}
 }
 
-// describe formats results, followed by events, without tokens, revisions and slots, which may differ between the modes.
-func describe(results []Result) []string {
+// describe formats results, followed by events. Tokens and revisions differ between the modes, so it shows the ticket
+// that got a token, and only whether a revision is new.
+func (c *modeClient) describe(reply *Reply, withSlots bool) []string {
+	c.learn(reply.Results)
+	c.expiries = append(c.expiries, reply.Expired...)
+
 	var replies, events []string
-	for _, r := range results {
+	for _, r := range reply.Results {
+		var slots any
 		switch value := r.Value.(type) {
 		case Queued:
 			r.Value = fsm.Queued{}
 		case Deleted:
 			continue
 		case *semaphore.Grant:
-			r.Value = []any{value.Holder, value.Lease, value.Reason, value.Replayed, value.Reissued, value.OperatorCapacity}
+			r.Value = []any{value.Holder, c.tickets[value.Token], value.Lease, value.Reason, value.Replayed, value.Reissued, value.OperatorCapacity}
+			slots = value.Slots
 		case *semaphore.Info:
-			value.LastToken, value.FencingRows, value.Groups = 0, 0, 0
-			value.MinToken = 0
-			value.Revision = 0
-			value.NextStart = roundUp(value.NextStart)
+			info := *value
+			info.LastToken, info.FencingRows, info.Groups = 0, 0, 0
+			info.MinToken = 0
+			info.Revision = 0
+			info.NextStart = roundUp(info.NextStart)
+			r.Value = []any{info, value.Revision != c.revision}
+			slots = value.FencingRows
+			c.revision = value.Revision
 		case *semaphore.HolderPage:
-			for i := range value.Rows {
-				value.Rows[i].Token = 0
-				value.Rows[i].Slot = 0
+			rows := slices.Clone(value.Rows)
+			for i := range rows {
+				rows[i].Token = c.tickets[rows[i].Token]
+				if !withSlots {
+					rows[i].Slot = 0
+					rows[i].Slots = nil
+				}
 			}
+			r.Value = []any{rows, value.Next > 0}
+		case *semaphore.WaiterPage:
+			r.Value = []any{value.Rows, value.Next > 0}
 		}
-		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v %v %v %v", r.Ticket, r.Value, r.Err, roundUp(r.RetryAfter), r.WaitReason, r.LeaseReason), "")
+		text := fmt.Sprintf("%d %+v %v %v %v %v", r.Ticket, r.Value, r.Err, roundUp(r.RetryAfter), r.WaitReason, r.LeaseReason)
+		text = tokens.ReplaceAllString(text, "")
+		if r.Released != nil {
+			text += fmt.Sprint(" ", c.tickets[r.Released.Token], r.Released.Label)
+		}
+		if withSlots {
+			text += fmt.Sprint(" ", slots)
+		}
 		if r.Event {
 			events = append(events, text)
 		} else {
@@ -206,6 +259,17 @@ func describe(results []Result) []string {
 	return append(replies, events...)
 }
 
+// takeExpiries formats the leases that have ended since the last call. Redis mode may report one a call later.
+func (c *modeClient) takeExpiries() []string {
+	var texts []string
+	for _, e := range c.expiries {
+		texts = append(texts, fmt.Sprint(e.Holder, c.tickets[e.Token], e.Permits, e.Held, e.Label, e.Deleted))
+	}
+	c.expiries = nil
+	slices.Sort(texts)
+	return texts
+}
+
 // roundUp rounds a delay to the milliseconds that clients see.
 func roundUp(d time.Duration) time.Duration {
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
@@ -213,9 +277,27 @@ func roundUp(d time.Duration) time.Duration {
 
 var tokens = regexp.MustCompile(`token \d+`)
 
-// checkInvariants checks the public keys against SEM.INFO, and that holders have distinct slots.
-func (s *server) checkInvariants() {
-	results := s.do(&Op{Request: semaphore.Inspect{}}, &Op{Request: semaphore.Holders{Count: 100}})
+// checkTokens checks that each new token exceeds all earlier ones, and what SEM.INFO says about them.
+func (s *server) checkTokens(results []Result) {
+	for _, r := range results {
+		switch value := r.Value.(type) {
+		case *semaphore.Grant:
+			if !value.Replayed && value.Token <= s.tokenFloor {
+				s.Fatalf("got %+v, want a token above %d", value, s.tokenFloor)
+			}
+			s.tokenFloor = max(s.tokenFloor, value.Token)
+		case *semaphore.Info:
+			if value.MinToken < s.tokenFloor {
+				s.Fatalf("got the minimum token %d, want at least %d", value.MinToken, s.tokenFloor)
+			}
+			s.tokenFloor = value.MinToken
+		}
+	}
+}
+
+// checkInvariants checks the keys against the results of an inspection, and that holders have distinct slots.
+func (s *server) checkInvariants(results []Result) {
+	s.checkKeys()
 	info, exists := results[0].Value.(*semaphore.Info)
 	if !exists {
 		s.wantPermits(0, 0)
@@ -233,4 +315,10 @@ func (s *server) checkInvariants() {
 		}
 		taken[row.Slot] = true
 	}
+
+	var queue []string
+	for _, row := range results[2].Value.(*semaphore.WaiterPage).Rows {
+		queue = append(queue, row.Holder)
+	}
+	s.wantQueue(queue...)
 }
