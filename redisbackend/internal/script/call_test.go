@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,11 +19,25 @@ func TestRepeatedCallGetsTheStoredReply(t *testing.T) {
 	b.want("x@0", acquire("x"))
 	a.advance(time.Second)
 
+	writes := func() string {
+		return a.redis.InfoMap(t.Context(), "persistence").Item("Persistence", "rdb_changes_since_last_save")
+	}
+	before := writes()
 	again, err := a.send(a.call)
 	a.equal(err, nil)
+	a.equal(writes() != before, true) // or the server's WAIT would not wait for the replicas
 	a.equal(again.Results, a.reply.Results)
 	a.equal(again.Age, time.Second)
 	a.wantPermits(0, 1)
+}
+
+// That happens if the stored reply was evicted.
+func TestAcquireThatIsExecutedTwiceGetsTheSameGrant(t *testing.T) {
+	a, _ := setup(t, 1)
+	for _, fresh := range []bool{false, true} {
+		first := a.grant(semaphore.Acquire{Holder: "x", Permits: 1, NewToken: fresh})
+		a.equal(a.do(a.call.Ops[0])[0].Value, first)
+	}
 }
 
 func TestStoredReplyOfABusyServerGetsANewExpiry(t *testing.T) {
@@ -74,6 +89,153 @@ func TestBacklogOfExpiredLeasesDefersOperations(t *testing.T) {
 	a.equal(a.complete(large)[0].Value.(*semaphore.Grant).Holder, "large")
 }
 
+func TestNoReplyCountsABacklogOfExpiredLeases(t *testing.T) {
+	// These sizes lie on both sides of what one call can expire.
+	a, _ := setup(t, 600)
+	for holders := 100; holders <= 400; holders += 20 {
+		a.complete(numbered(holders/2, acquire)...)
+		a.complete(numbered(holders/2, func(holder string) any { return semaphore.Acquire{Holder: "+" + holder, Permits: 2} })...)
+		a.advance(time.Minute)
+		a.equal(a.complete(semaphore.Inspect{})[0].Value.(*semaphore.Info).InUse, int64(0))
+	}
+
+	// The queue is not full, because its waiter's turn has come.
+	a.complete(numbered(600, acquire)...)
+	a.want("Queued", waitFor(600, "all"))
+	a.advance(time.Minute)
+	a.equal(a.complete(semaphore.Acquire{Holder: "x", Permits: 1, Wait: time.Hour, MaxWaiters: 1})[0].Err, nil)
+
+	// The holders with the lower CAPACITY are gone.
+	a.do(semaphore.Delete{Force: true})
+	a.complete(numbered(599, func(holder string) any { return withCapacity(holder, 600) })...)
+	a.do(semaphore.Acquire{Holder: "x", Permits: 1, Lease: time.Hour, Create: true, Capacity: 700})
+	a.advance(time.Minute)
+	a.equal(a.complete(semaphore.Create{Capacity: 700})[0].Err, nil)
+}
+
+func TestEachExpiredPermitIsReportedOnce(t *testing.T) {
+	for _, holders := range []int{3, 600} {
+		a, _ := setup(t, int64(holders))
+		a.complete(numbered(holders, acquire)...)
+		a.advance(time.Minute)
+		var reported int64
+		for len(a.do(semaphore.Reconcile{})) == 0 {
+			reported += a.reply.Reclaimed
+		}
+		a.equal(reported+a.reply.Reclaimed+int64(a.reply.Results[0].Value.(semaphore.Number)), int64(holders))
+
+		a.do(acquire("x"))
+		a.advance(time.Minute)
+		a.do(Maintain{})
+		a.equal(a.reply.Reclaimed, int64(1))
+		a.want("0", semaphore.Reconcile{})
+	}
+}
+
+func TestLeaseAndQuarantineIncludeTheirLastMillisecond(t *testing.T) {
+	for _, quarantine := range []time.Duration{0, time.Second} {
+		a, _ := setup(t, 2)
+		a.do(withQuarantine(quarantine))
+		check := semaphore.Check{Holder: "x", Token: a.grant(waitFor(2, "x")).Token}
+		a.want("Queued", wait("y"))
+		a.equal(a.reply.NextCall, 30*time.Second+time.Millisecond)
+
+		a.advance(a.reply.NextCall - time.Microsecond)
+		a.want("1", check)
+		a.equal(a.holders()[0].Remaining, time.Millisecond)
+		a.advance(quarantine)
+		a.want("")
+		a.wantPermits(0, 2)
+
+		a.advance(time.Microsecond)
+		a.want("!y@0 0", check)
+	}
+}
+
+func TestWaitersGetTheLowestSlots(t *testing.T) {
+	a, _ := setup(t, 5)
+	a.do(numbered(5, acquire)...)
+	a.do(release("0"), release("1"), release("2"), semaphore.Pause{Duration: time.Second}, waitFor(2, "x"), wait("y"))
+	a.advance(time.Second)
+	a.want("!x@0 !y@2 nil", acquire("z"))
+}
+
+func TestFencingRowsFollowTheReleasesOfTheSameCall(t *testing.T) {
+	a, _ := setup(t, 5)
+	a.do(numbered(5, acquire)...)
+	results := a.do(resize(1), release("3"), release("4"), semaphore.Inspect{})
+	a.equal(results[3].Value.(*semaphore.Info).FencingRows, int64(3))
+}
+
+func TestCapacityAboveTheLimitIsRejected(t *testing.T) {
+	a := newFixture(t).server("a")
+	const above = MaxCapacity + 1
+	a.want("ERR ERR ERR", semaphore.Create{Capacity: above}, semaphore.Reconcile{Adopt: true, Capacity: above}, withCapacity("x", above))
+	a.want("x@0 ERR ERR y@1", withCapacity("x", 2), withCapacity("y", above), resize(above), withCapacity("y", MaxCapacity))
+}
+
+func TestGrantWithoutCapacityLeavesTheLatestOneInForce(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.want("x@0 y@1 z@2 1 1", withCapacity("x", 8), withCapacity("y", 32), acquire("z"), release("y"), release("x"))
+	a.equal(a.info().Capacity, int64(32))
+}
+
+func TestExpiredLeaseDoesNotCountAgainstALowerCapacity(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.do(semaphore.Acquire{Holder: "x", Permits: 1, Lease: time.Millisecond, Create: true, Capacity: 5})
+	a.equal(a.info().InUse, int64(1))
+	a.advance(2 * time.Millisecond)
+	a.want("y@0", withCapacity("y", 1))
+}
+
+func TestIdleCountsFromTheLastUse(t *testing.T) {
+	idle := semaphore.Settings{Idle: semaphore.Some(time.Hour)}
+	explicit := semaphore.Create{Capacity: 1, Settings: idle}
+	for name, tt := range map[string]struct {
+		create any
+		use    []any
+		lasts  time.Duration
+	}{
+		"short job":     {explicit, []any{acquire("x"), release("x")}, 0},
+		"short wait":    {explicit, []any{resize(0), wait("x"), semaphore.Cancel{Holder: "x"}}, 0},
+		"expired lease": {explicit, []any{acquire("x")}, 30 * time.Second},
+		"end of pause":  {explicit, []any{semaphore.Pause{}}, 0},
+		"new IDLE":      {explicit, []any{semaphore.Resize{Settings: idle}}, 0},
+		"new rate":      {explicit, []any{withRate(1, semaphore.NewRate(1, time.Second, 0))}, 0},
+		"new budget":    {explicit, []any{withBudget(1, semaphore.NewBudget(1, time.Second, 0))}, 0},
+		"first create":  {withCapacity("x", 1), []any{explicit}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			a, b := f.server("a"), f.server("b")
+			a.do(tt.create)
+			a.advance(time.Hour / 2)
+			a.do(tt.use...)
+			a.advance(tt.lasts + time.Hour)
+			b.want("0", Maintain{})
+			a.advance(time.Millisecond)
+			b.want("nil", Maintain{})
+		})
+	}
+}
+
+func TestSemaphoreWithAHolderOrAWaiterIsNotIdle(t *testing.T) {
+	for capacity := range int64(2) {
+		a := newFixture(t).server("a")
+		a.do(semaphore.Create{Capacity: capacity, Settings: semaphore.Settings{Idle: semaphore.Some(time.Millisecond)}}, wait("x"))
+		a.advance(time.Second)
+		a.want("0", Maintain{})
+	}
+}
+
+// A scan would list it again.
+func TestSemaphoreKeepsItsPlaceInTheRegistry(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.raw("ZADD", ":registry", 2, "later")
+	a.pass(time.Second)
+	a.equal(a.raw("ZRANGE", ":registry", 0, -1), []any{"k", "later"})
+}
+
 func TestLeaseEndsAfterQuarantineIsTurnedOff(t *testing.T) {
 	a, _ := setup(t, 1)
 	setQuarantine := func(d time.Duration) semaphore.Resize {
@@ -89,6 +251,9 @@ func TestOutOfMemoryRejectsOnlyWhatGrows(t *testing.T) {
 	a.want("x@0 Queued", acquire("x"), wait("y"))
 	a.raw("CONFIG", "SET", "maxmemory", 1)
 	a.call.OutOfMemory = true
+	a.do(a.hangUp("y"), wait("y"))
+	a.wantQueue("y")
+	a.want("{1 1 0}", resize(1))
 	a.want("OOM OOM 30000 1 !y@0 1 OOM !Deleted 1 OOM", wait("z"), semaphore.Resize{Capacity: semaphore.SomeInt(2)},
 		semaphore.Renew{Holder: "x"}, release("x"), release("y"), acquire("z"), semaphore.Delete{}, semaphore.Create{})
 }
@@ -103,6 +268,23 @@ func TestTokensIncreaseWhenTheClockGoesBack(t *testing.T) {
 	a.raw("FLUSHALL")
 	a.call.TokenFloor = first + 1
 	a.equal(a.grant(request).Token, first+2)
+}
+
+func TestTokensFollowTheClockOnceItHasPassedMinToken(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.do(semaphore.Create{Capacity: 2, MinToken: a.now.Add(time.Second).UnixMicro()}, acquire("x"))
+	a.equal(a.reply.TokensRaised, true)
+	a.advance(2 * time.Second)
+	a.do(acquire("y"))
+	a.equal(a.reply.TokensRaised, false)
+}
+
+func TestRevisionDoesNotRepeatAfterALossOfData(t *testing.T) {
+	a, _ := setup(t, 1)
+	revision := a.info().Revision
+	a.raw("FLUSHALL")
+	a.advance(time.Second)
+	a.want("nil CONFLICT", semaphore.Create{Capacity: 1}, semaphore.Pause{IfRevision: revision})
 }
 
 // Lua's own conversion of a number to a string keeps only 14 digits.
@@ -163,6 +345,7 @@ func TestKeyOfTheWrongTypeFailsACallBeforeAnyWrite(t *testing.T) {
 
 				_, err := a.send(a.nextCall(batch...))
 				if err == nil {
+					f.equal(f.dump()[key], before[key])
 					continue // the call does not need this key
 				}
 				if !strings.HasPrefix(err.Error(), "WRONGTYPE key "+key) {
@@ -189,6 +372,8 @@ func TestUnknownFormatIsRejected(t *testing.T) {
 // The library keeps the last state that it has decoded for the next call.
 func TestCorruptStateFailsOnlyItsOwnCalls(t *testing.T) {
 	a, _ := setup(t, 1)
+	a.do(withQuarantine(time.Hour))
+	before := a.info()
 	intact := a.redis.HGet(t.Context(), "k:meta", StateField).Val()
 	const denseBytes = 1 + 13*8
 	const sparseIsANumber = "\x01\x00\x07"
@@ -199,9 +384,7 @@ func TestCorruptStateFailsOnlyItsOwnCalls(t *testing.T) {
 
 	a.raw("HSET", "k:meta", StateField, intact)
 
-	if got := a.info().Capacity; got != 1 {
-		t.Errorf("got the capacity %d, want 1", got)
-	}
+	a.equal(a.info(), before)
 }
 
 // docs/guides/redis.md promises these fields to operators.
@@ -276,7 +459,7 @@ func TestTruncatedReplyIsAnError(t *testing.T) {
 }
 
 func TestHoldersAreListedOnceAtAnySize(t *testing.T) {
-	for _, size := range []int{50, 2500} {
+	for _, size := range []int{50, 500, 501, 2500} {
 		a, _ := setup(t, int64(size))
 		a.want("x@0", acquire("x"))
 		a.raw("EVAL", "for i = 2, ARGV[1] do redis.call('ZADD', 'k:holders', 'inf', i) end", 0, size)
@@ -290,6 +473,26 @@ func TestHoldersAreListedOnceAtAnySize(t *testing.T) {
 			cursor, rows = page.Next, rows+len(page.Rows)
 		}
 		a.equal([]int{len(seen), rows}, []int{size, size})
+	}
+}
+
+func TestListingMissesNoHolderWhileTheSemaphoreGrows(t *testing.T) {
+	for _, size := range []int{700, 9000} {
+		a, _ := setup(t, int64(size))
+		a.complete(numbered(50, acquire)...)
+		page := a.do(semaphore.Holders{Count: 10})[0].Value.(*semaphore.HolderPage)
+		a.raw("EVAL", "for i = 51, ARGV[1] do redis.call('ZADD', 'k:holders', 'inf', 'raw' .. i) end", 0, size)
+
+		rows := page.Rows
+		for page.Next != 0 {
+			page = a.do(semaphore.Holders{Cursor: page.Next, Count: 500})[0].Value.(*semaphore.HolderPage)
+			rows = append(rows, page.Rows...)
+		}
+		for i := range 50 {
+			if !slices.ContainsFunc(rows, func(row semaphore.HolderRow) bool { return row.Holder == fmt.Sprint(i) }) {
+				t.Errorf("with %d holders, the listing lacks holder %d", size, i)
+			}
+		}
 	}
 }
 

@@ -202,6 +202,31 @@ func (s *server) grant(request semaphore.Acquire) *semaphore.Grant {
 
 func (s *server) info() *semaphore.Info { return s.do(semaphore.Inspect{})[0].Value.(*semaphore.Info) }
 
+func (s *server) holders() []semaphore.HolderRow {
+	return s.do(semaphore.Holders{Count: 100, WithSlots: true})[0].Value.(*semaphore.HolderPage).Rows
+}
+
+// pass advances the clock by whole seconds, with a call after each.
+func (s *server) pass(d time.Duration) {
+	for range d / time.Second {
+		s.advance(time.Second)
+		s.do()
+	}
+}
+
+// hangUp returns the Leave of a holder whose acquire is the latest request.
+func (f *fixture) hangUp(holder string) Leave {
+	return Leave{Holder: holder, Ticket: f.tickets, KeepPosition: true}
+}
+
+func resize(capacity int64) semaphore.Resize {
+	return semaphore.Resize{Capacity: semaphore.SomeInt(capacity)}
+}
+
+func withQuarantine(d time.Duration) semaphore.Resize {
+	return semaphore.Resize{Settings: semaphore.Settings{Quarantine: semaphore.Some(d)}}
+}
+
 func acquire(holder string) semaphore.Acquire { return semaphore.Acquire{Holder: holder, Permits: 1} }
 func release(holder string) semaphore.Release { return semaphore.Release{Holder: holder} }
 
@@ -211,4 +236,8 @@ func withCapacity(holder string, capacity int64) semaphore.Acquire {
 
 func wait(holder string) semaphore.Acquire {
 	return semaphore.Acquire{Holder: holder, Permits: 1, Wait: time.Hour}
+}
+
+func waitFor(permits int64, holder string) semaphore.Acquire {
+	return semaphore.Acquire{Holder: holder, Permits: permits, Wait: time.Hour}
 }

@@ -21,6 +21,7 @@ func TestProbeFindsWhatIsDue(t *testing.T) {
 		{"idle", func(a *server) { a.do(idle) }, true},
 		{"expired", func(a *server) { a.do(acquire("x")) }, true},
 		{"abandoned queue", func(a *server) { a.do(persist, wait("y")) }, true},
+		{"abandoned position", func(a *server) { a.do(persist, Revoke{Holder: "x", Ticket: a.tickets + 1, Arrival: 1}) }, true},
 		{"surplus", func(a *server) { a.raw("RPUSH", "k:permits", "p") }, true},
 		{"no state", func(a *server) { a.raw("DEL", "k:meta") }, true},
 	} {

@@ -30,6 +30,32 @@ func TestRawHolderCanHaveAnyScore(t *testing.T) {
 	}
 }
 
+func TestScoreIncludesTheQuarantineUnlessTheHolderIsRaw(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.rawAcquire("raw", "inf")
+	a.do(withQuarantine(time.Hour), acquire("x"), semaphore.Renew{Holder: "raw"})
+	leaseEnd := a.now.Add(30 * time.Second)
+	a.equal(a.raw("ZMSCORE", "k:holders", "x", "raw"), []any{fmt.Sprint(leaseEnd.Add(time.Hour).UnixMilli()), fmt.Sprint(leaseEnd.UnixMilli())})
+	a.equal(a.info().Recovery, time.Duration(0))
+}
+
+func TestRunStopsAtAPermitThatARawClientHolds(t *testing.T) {
+	a, _ := setup(t, 3)
+	a.rawAcquire("raw", "inf")
+	a.want("x@0 y@1 nil", acquire("x"), acquire("y"), acquire("z"))
+}
+
+func TestServerLearnsOfRawClientsThatCompeteWithItsQueue(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.want("x@0 Queued", acquire("x"), waitFor(2, "y"))
+	a.equal(a.reply.RawClients, false)
+	for _, command := range [][]any{{"RPOP", "k:permits"}, {"ZADD", "k:holders", "inf", "raw"}} {
+		a.raw(command...)
+		a.want("30000", semaphore.Renew{Holder: "x"})
+		a.equal(a.reply.RawClients, true)
+	}
+}
+
 func TestRawReleaseOfAGrantFreesItsSlot(t *testing.T) {
 	a, _ := setup(t, 2)
 	a.want("x@0 y@1", acquire("x"), acquire("y"))
@@ -42,8 +68,10 @@ func TestChangedScoreMakesAHolderRaw(t *testing.T) {
 	a, _ := setup(t, 2)
 	g := a.grant(acquire("x"))
 	a.raw("ZADD", "k:holders", "inf", "x")
+	a.equal(a.holders(), []semaphore.HolderRow{{Holder: "x", Slot: -1, Permits: 1, Remaining: semaphore.Persist}})
 	a.want("0 y@0", semaphore.Check{Holder: "x", Token: g.Token}, acquire("y"))
 	a.wantPermits(0, 2)
+	a.equal(a.info().Recovery, time.Duration(0))
 }
 
 func TestEverySeventeenthPermitIsLeftForRawClients(t *testing.T) {
@@ -68,10 +96,23 @@ func TestReservedPermitsServeTheQueueOrReturn(t *testing.T) {
 	a.rawRelease("raw")
 	a.want("!x@0 1", release("x"))
 	a.wantPermits(2, 0)
+	a.equal(a.raw("LLEN", "k:reserved"), int64(0))
 
 	a.raw("LMOVE", "k:permits", "k:reserved", "RIGHT", "LEFT")
 	b.want("0", Maintain{})
 	a.wantPermits(2, 0)
+}
+
+func TestWaiterTakesAReservedPermitBeforeOneInTheList(t *testing.T) {
+	a, _ := setup(t, 3)
+	a.want("1000 Queued Queued", semaphore.Pause{Duration: time.Second}, wait("x"), waitFor(3, "y"))
+	for range 2 {
+		a.raw("LMOVE", "k:permits", "k:reserved", "RIGHT", "LEFT")
+	}
+	a.advance(time.Second)
+	a.want("!x@0")
+	a.wantPermits(1, 1)
+	a.equal(a.raw("LLEN", "k:reserved"), int64(1))
 }
 
 func TestOnlyReconcileRestoresAMissingPermit(t *testing.T) {
@@ -79,6 +120,7 @@ func TestOnlyReconcileRestoresAMissingPermit(t *testing.T) {
 	a.raw("RPOP", "k:permits")
 	a.want("nil {3 0 2} 1 1 0", acquire("x"), semaphore.Resize{Capacity: semaphore.SomeInt(3)}, Maintain{}, semaphore.Reconcile{}, Maintain{})
 	a.wantPermits(3, 0)
+	a.equal(a.info().Counters.Reconciled, int64(1))
 }
 
 func TestSurplusIsNeverGranted(t *testing.T) {
@@ -114,6 +156,28 @@ func TestAdoptedRawHolderIsNotRevoked(t *testing.T) {
 	a.rawAcquire("raw", "inf")
 	a.want("raw@0", acquire("raw"))
 	a.want("0", Revoke{Holder: "raw", Ticket: a.tickets})
+	info := a.info()
+	a.equal([]any{info.Recovery, info.Counters.GrantsImmediate}, []any{time.Duration(0), int64(1)})
+}
+
+func TestAdoptedRawHolderGetsTheLowestSlot(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.want("x@0", acquire("x"))
+	a.rawAcquire("second", "inf")
+	a.want("{1 2 0} second@1", resize(1), acquire("second"))
+
+	a.do(resize(2))
+	a.rawRelease("x")
+	a.rawAcquire("third", "inf")
+	a.want("30000 third@0", semaphore.Renew{Holder: "third"}, acquire("third"))
+}
+
+func TestOnlyACreateTouchesTheKeysOfRawClients(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.raw("ZADD", "k:holders", a.now.UnixMilli()-1, "crashed")
+	a.want("NOSEM nil", semaphore.Inspect{}, Maintain{})
+	a.equal(a.raw("EXISTS", "k:meta"), int64(0))
+	a.want("nil x@0", semaphore.Create{Capacity: 1}, acquire("x"))
 }
 
 func TestStaleRecordDoesNotHideARawHolder(t *testing.T) {
@@ -124,6 +188,13 @@ func TestStaleRecordDoesNotHideARawHolder(t *testing.T) {
 	a.advance(time.Second)
 	a.want("")
 	a.equal(a.reply.RawClients, true)
+}
+
+func TestReconcileAdoptsAListAndRestoresItsMissingPermit(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.raw("RPUSH", "k:permits", "p", "p")
+	a.want("NOSEM 1", semaphore.Reconcile{}, semaphore.Reconcile{Adopt: true, Capacity: 3})
+	a.wantPermits(3, 0)
 }
 
 func TestAdoptedKeysGetNoDefaultIdle(t *testing.T) {

@@ -18,8 +18,9 @@ func TestLostKeyStopsGrantsUntilTheLeasesHaveEnded(t *testing.T) {
 			long := semaphore.Acquire{Holder: "long", Permits: 2, Lease: time.Minute, Create: true, Capacity: 6}
 			a.want("gap@0 short@1 long@2 1", withCapacity("gap", 5), withCapacity("short", 5), long, release("gap"))
 			a.equal(a.raw("DEL", key), int64(1))
+			check := semaphore.Check{Holder: "short", Token: a.reply.Results[1].Value.(*semaphore.Grant).Token}
 
-			a.want("nil nil 0", withCapacity("new", 5), acquire("short"), semaphore.Renew{Holder: "short"})
+			a.want("nil nil 0 0", withCapacity("new", 5), acquire("short"), semaphore.Renew{Holder: "short"}, check)
 			a.equal(a.reply.Recovery, time.Minute)
 			a.want("Queued", wait("waiter"))
 			a.equal(a.reply.Recovery, time.Duration(0)) // it is logged once
@@ -34,6 +35,67 @@ func TestLostKeyStopsGrantsUntilTheLeasesHaveEnded(t *testing.T) {
 			a.equal(a.info().Recovery, time.Duration(0))
 		})
 	}
+}
+
+func TestRecoveryWaitsForTheLongestOfManyLeases(t *testing.T) {
+	const holders = 2000
+	a, _ := setup(t, holders)
+	a.complete(numbered(holders-1, acquire)...)
+	a.do(semaphore.Acquire{Holder: "long", Permits: 1, Lease: time.Hour})
+	a.raw("DEL", "k:holders")
+	info := a.complete(semaphore.Inspect{}, semaphore.Reconcile{})[0].Value.(*semaphore.Info)
+	a.equal([]any{info.Recovery, info.InUse}, []any{time.Hour, int64(holders)})
+}
+
+func TestSemaphoreWithLostHoldersIsNotIdle(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 1, Lease: 48 * time.Hour, Create: true, Capacity: 1})
+	a.raw("DEL", "k:holders")
+	a.advance(48 * time.Hour) // the last millisecond of the lease
+	a.want("nil", withCapacity("y", 1))
+	a.want("0 nil", semaphore.Reconcile{}, withCapacity("y", 1))
+}
+
+// setupAllKeys returns a semaphore that has a holder with a quarantine, a gap in its slots, two capacities and a waiter.
+func setupAllKeys(t *testing.T) *server {
+	a := newFixture(t).server("a")
+	a.do(withCapacity("gap", 3), withQuarantine(time.Hour), withCapacity("x", 3), withCapacity("y", 4), release("gap"))
+	a.want("Queued", waitFor(3, "z"))
+	return a.server("b")
+}
+
+func TestLostSemaphoreLeavesOnlyItsPermitsAndHolders(t *testing.T) {
+	a := setupAllKeys(t)
+	a.raw("DEL", "k:meta")
+	a.want("nil", Maintain{})
+	a.equal(a.raw("EXISTS", "k:leases", "k:slots", "k:capacities", "k:queue", "k:waiters", "k:servers"), int64(0))
+}
+
+func TestLeftoversOfAnUndetectedLossDoNoHarm(t *testing.T) {
+	a := setupAllKeys(t)
+	a.raw("DEL", "k:meta", "k:permits", "k:holders", "k:grants", ":registry")
+	long := semaphore.Acquire{Holder: "long", Permits: 1, Lease: time.Hour}
+	a.want("nil p@0 q@1 long@2 1", semaphore.Create{Capacity: 3}, acquire("p"), acquire("q"), long, release("q"))
+	a.advance(time.Minute)
+	a.want("r@0", acquire("r"))
+	a.equal(a.raw("EXISTS", "k:leases", "k:capacities"), int64(0))
+}
+
+func TestLostSemaphoreReturnsAtTheLimitOfSemaphoresWithALowerCapacity(t *testing.T) {
+	f := newFixture(t)
+	f.limits.MaxSemaphores = 1
+	a := f.server("a")
+	a.want("nil", semaphore.Create{Capacity: 5})
+	a.raw("DEL", "k:meta")
+	a.want("nil", semaphore.Create{Capacity: 2})
+	a.wantPermits(2, 0)
+}
+
+func TestRecreateLeavesTheCapacityToClients(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.raw("DEL", "k:meta", ":registry")
+	a.do(Recreate{Config{Capacity: 2, FromClients: true}})
+	a.equal(a.info().CapacitySource, semaphore.CapacityFromClients)
 }
 
 func TestLostHoldersAreNoticedAfterAShrink(t *testing.T) {
@@ -180,8 +242,9 @@ func TestLossDuringARecoveryDoesNotEndIt(t *testing.T) {
 	a.want("x@0", withCapacity("x", 2))
 	for _, key := range []string{"k:holders", "k:holders", "k:meta", "k:grants", "k:meta"} {
 		a.raw("DEL", key)
-		a.want("nil 0", withCapacity("y", 2), semaphore.Reconcile{})
-		a.equal(a.info().Recovery, 30*time.Second)
+		results := a.do(withCapacity("y", 2), semaphore.Reconcile{}, semaphore.Inspect{})
+		a.equal([]any{results[0].Value, results[1].Value}, []any{nil, semaphore.Number(0)})
+		a.equal(results[2].Value.(*semaphore.Info).Recovery, 30*time.Second)
 	}
 }
 
@@ -329,6 +392,7 @@ func (l *load) loseKeys(first, second string) {
 	all.Permits = l.capacity
 	l.want("all@0", all)
 	l.equal(l.info().CapacitySource, source)
+	l.checkKeys()
 }
 
 func (l *load) run(steps int) {

@@ -146,7 +146,7 @@ func TestRevokeRefundsTheCostButNotTheRate(t *testing.T) {
 	a.want("1 nil", Revoke{Holder: "x", Ticket: a.tickets}, acquire("y"))
 	a.equal(a.reply.Results[1].RetryAfter, time.Second)
 	info := a.info()
-	a.equal([]int64{info.BudgetAvailable, info.Counters.CostTotal}, []int64{100, 0})
+	a.equal([]int64{info.BudgetAvailable, info.Counters.CostTotal, info.Counters.GrantsImmediate}, []int64{100, 0, 0})
 }
 
 func TestWaitThatEndsLearnsWhyAndWhenToRetry(t *testing.T) {
@@ -176,6 +176,7 @@ func TestBucketsAtTheEndsOfTheirRanges(t *testing.T) {
 	a, _ := setup(t, 9)
 	a.do(withBudget(9, semaphore.NewBudget(most, semaphore.MaxPeriod, most)), waitWithCost("x", 1), waitWithCost("y", most))
 	a.want("1", semaphore.Release{Holder: "x", Cost: semaphore.SomeInt(1 << 62)})
+	a.do(resize(9)) // the budget stays the same, and so does its debt
 	a.equal(a.info().BudgetAvailable, int64(-most))
 	a.equal(a.info().NextStart.Round(time.Second), semaphore.MaxPeriod)
 
@@ -199,6 +200,17 @@ func TestBurstAndDebtAreLimitedAsInClusterMode(t *testing.T) {
 
 	a.do(withBudget(9, semaphore.NewBudget(most, day, 1)), waitWithCost("x", most), withBudget(9, semaphore.NewBudget(1, day, 1)))
 	a.equal(a.info().NextStart, day)
+}
+
+func TestNewPeriodOrAmountAppliesAtOnce(t *testing.T) {
+	a, _ := setup(t, 9)
+	a.do(withRate(9, semaphore.NewRate(1, time.Hour, 0)), acquire("x"))
+	a.equal(a.do(withRate(9, semaphore.NewRate(1, time.Second, 0)), acquire("y"))[1].RetryAfter, time.Second)
+
+	a, _ = setup(t, 9)
+	a.do(withBudget(9, semaphore.NewBudget(50, time.Second/2, 100)))
+	a.do(withBudget(9, semaphore.NewBudget(100, time.Second, 100)), waitWithCost("x", 80))
+	a.equal(a.info().BudgetAvailable, int64(20))
 }
 
 func TestIdleWaitsForThePauseAndTheBuckets(t *testing.T) {
@@ -238,6 +250,28 @@ func TestThrottleBelongsToItsSemaphoreAndLeavesNothing(t *testing.T) {
 	wantNoThrottle("k:meta")
 }
 
+func TestNewSemaphoreStartsWithAFullBucket(t *testing.T) {
+	a, _ := setup(t, 1)
+	create := semaphore.Create{Capacity: 1, Settings: semaphore.Settings{Rate: semaphore.NewRate(1, time.Hour, 0)}}
+	for range 2 {
+		a.want("1 nil x@0", semaphore.Delete{Force: true}, create, acquire("x"))
+	}
+}
+
+func TestFailedCallLeavesNoThrottleToTheNextSemaphore(t *testing.T) {
+	a, _ := setup(t, 1)
+	other := a.server("a")
+	other.session = other.caller.NewSession("other")
+	other.do(semaphore.Create{}, withBudget(1, semaphore.NewBudget(100, time.Hour, 100)))
+	a.equal(other.info().BudgetAvailable, int64(100))
+	a.raw("SET", "other:holders", "not a ZSET")
+	a.equal(a.info().BudgetAvailable, int64(0))
+
+	_, err := other.send(other.nextCall(acquire("x")))
+	a.equal(redis.HasErrorPrefix(err, "WRONGTYPE"), true)
+	a.equal(a.info().BudgetAvailable, int64(0))
+}
+
 func TestLostSemaphoreIsRecreatedWithItsBuckets(t *testing.T) {
 	a, _ := setup(t, 0)
 	settings := semaphore.Settings{Rate: semaphore.NewRate(5, time.Second, 2), Budget: semaphore.NewBudget(900, time.Hour, 0)}
@@ -275,16 +309,18 @@ func TestCostIsKeptWithAGrantOfSeveralPermits(t *testing.T) {
 
 func TestWaitersThatTieKeepTheirOrderAndAreListedOnce(t *testing.T) {
 	a, _ := setup(t, 0)
-	a.do(wait("z"), wait("y"), wait("x"))
+	a.do(wait("back"))
+	a.do(a.hangUp("back"), wait("z"), wait("y"), wait("x"))
 	a.advance(time.Second)
-	a.do(waitWithPriority("b", time.Second), waitWithPriority("a", time.Second), waitWithPriority("first", time.Minute), wait("last"))
+	a.do(waitWithPriority("c", time.Second), waitWithPriority("b", time.Second), waitWithPriority("a", time.Second))
+	a.do(waitWithPriority("first", time.Minute), wait("back"), wait("last"))
 
 	var listed []string
-	for cursor := uint64(0); listed == nil || cursor != 0; {
+	for cursor := uint64(0); listed == nil || (cursor != 0 && len(listed) < 99); {
 		page := a.do(semaphore.Waiters{Cursor: cursor, Count: 1})[0].Value.(*semaphore.WaiterPage)
 		listed = append(listed, page.Rows[0].Holder)
 		cursor = page.Next
 	}
-	a.equal(fmt.Sprint(listed), "[first z y x b a last]")
+	a.equal(fmt.Sprint(listed), "[first c z y x b a back last]")
 	a.equal(a.info().OldestWait, time.Second)
 }

@@ -91,9 +91,12 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		a.equal(a.raw("OBJECT", "ENCODING", "k:grants"), "listpack")
 	}
 	rawReleaseAndAcquire := func(a, _ *server) {
-		a.rawRelease("7")
-		g := a.complete(acquire("new"))[0].Value.(*semaphore.Grant)
-		a.equal(g.Slot() < a.info().Capacity, true)
+		for _, holder := range []string{"7", "8", "9"} {
+			a.rawRelease(holder)
+		}
+		for _, result := range a.complete(acquire("x"), acquire("y"), acquire("z")) {
+			a.equal(result.Value.(*semaphore.Grant).Slot() < a.info().Capacity, true)
+		}
 	}
 	expire := func(a, _ *server) {
 		a.advance(time.Minute)
@@ -124,6 +127,12 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		prepare, cause func(a, b *server)
 	}{
 		{"raw release", takeAll, rawReleaseAndAcquire},
+		{"raw release with a waiter", takeAll, func(a, _ *server) {
+			a.want("Queued", wait("x"))
+			a.rawRelease("7")
+			a.complete()
+			a.equal(a.grant(acquire("x")).Slot(), int64(7))
+		}},
 		{"raw release of a large grant", takeAllInLargeGrants, rawReleaseAndAcquire},
 		{"raw release of the last large grant in a page", takeAllInOnePage, func(a, _ *server) {
 			a.rawRelease(fmt.Sprint(5*many/MaxPermits - 1))
@@ -140,6 +149,11 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		{"large leases expire together", takeAllInLargeGrants, expire},
 		{"listings", takeAll, func(a, _ *server) {
 			a.complete(repeated(semaphore.Holders{Count: semaphore.MaxCount})[:20]...)
+			a.complete(repeated(semaphore.Inspect{})...)
+		}},
+		{"SEM.INFO with many permits in quarantine", takeAllInLargeGrants, func(a, b *server) {
+			a.do(withQuarantine(time.Hour))
+			expire(a, b)
 			a.complete(repeated(semaphore.Inspect{})...)
 		}},
 		{"listing after raw releases of large grants", takeAllInLargeGrants, func(a, _ *server) {
@@ -187,11 +201,20 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 			}
 			a.equal(granted, many)
 		}},
+		{"large waiters of another server are granted", func(a, b *server) {
+			a.complete(resize(0))
+			b.complete(numbered(30, func(holder string) any { return waitFor(MaxPermits, holder) })...)
+		}, func(a, b *server) {
+			a.complete(resize(30 * MaxPermits))
+			a.advance(time.Millisecond) // so that the delivery starts the leases again
+			b.complete()
+		}},
 		{"priorities tie with a long queue", queueAtB, func(a, _ *server) {
 			a.advance(time.Second)
 			a.complete(numbered(2*MaxOps, func(holder string) any { return waitWithPriority("urgent "+holder, time.Second) })...)
 			a.complete(numbered(2*MaxOps, func(holder string) any { return waitWithPriority("first "+holder, time.Hour) })...)
 			a.complete(repeated(semaphore.Inspect{})...)
+			a.complete(repeated(semaphore.Waiters{Count: semaphore.MaxCount})[:20]...)
 		}},
 		{"pause of a long queue ends", func(a, _ *server) {
 			a.complete(semaphore.Pause{Duration: time.Hour})
@@ -234,6 +257,7 @@ func TestLargeRequestWaitsForAdmission(t *testing.T) {
 	}
 
 	wantDeferred(acquireMost("new"))
+	wantDeferred(acquireMost(strings.Repeat("h", semaphore.MaxName)))
 	wantDeferred(release("large"))
 	wantDeferred(semaphore.Renew{Holder: "large"})
 	wantDeferred(semaphore.Holders{Count: semaphore.MaxCount})
@@ -246,8 +270,40 @@ func TestLargeRequestWaitsForAdmission(t *testing.T) {
 	a.raw("FLUSHALL")
 	wantDeferred(semaphore.Create{Capacity: MaxCapacity})
 	wantDeferred(semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: MaxCapacity})
+	wantDeferred(Recreate{Config{Capacity: MaxCapacity}})
+	wantDeferred(semaphore.Reconcile{Adopt: true, Capacity: MaxCapacity})
 	a.want("x@0 30000 1", semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: 100}, semaphore.Renew{Holder: "x"}, release("x"))
+	wantDeferred(withCapacity("x", MaxCapacity))
 	a.wantWorkAtMost(maxWorkWithoutAdmission)
+}
+
+func TestLargeWaiterWaitsForAdmission(t *testing.T) {
+	for _, waiter := range []semaphore.Acquire{
+		waitFor(MaxPermits, "large"),
+		{Holder: "large", Permits: MaxPermits / 100, Wait: time.Hour, Create: true, Capacity: MaxCapacity},
+	} {
+		a := newFixture(t).server("a")
+		a.want("x@0 1 1000 Queued", withCapacity("x", MaxPermits), release("x"), semaphore.Pause{Duration: time.Second}, waiter)
+		a.advance(time.Second)
+		a.call.Admitted = false
+		a.want("")
+		a.equal(a.reply.Unfinished, true)
+		a.call.Admitted = true
+		a.want("!large@0")
+	}
+}
+
+func TestLibraryDoesNotGrowWithDistinctRequests(t *testing.T) {
+	a, _ := setup(t, 1)
+	const kilobytes = "redis.register_function('kilobytes', function() collectgarbage() return collectgarbage('count') end)"
+	a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(a.library.Source)+kilobytes)
+	before := a.raw("FCALL", "kilobytes", 0).(int64)
+	a.complete(numbered(5000, func(holder string) any { return semaphore.Release{Holder: holder, Owner: holder} })...)
+
+	// To remember all these requests, it would need over 1,000 KB.
+	if growth := a.raw("FCALL", "kilobytes", 0).(int64) - before; growth > 500 {
+		t.Errorf("the library has grown by %d KB", growth)
+	}
 }
 
 func TestPageOfLongTextsEndsEarly(t *testing.T) {
@@ -281,7 +337,17 @@ func TestRemovedExtraPermitStillCountsAsHeld(t *testing.T) {
 	a, _ := setup(t, 2)
 	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 2})
 	a.rawRelease(a.raw("ZRANGE", "k:holders", 0, 0).([]any)[0].(string))
+	a.equal(a.info().InUse, int64(2))
 	a.equal(a.complete(acquire("y"))[0].Value, nil)
 	a.want("1 y@0", release("x"), acquire("y"))
 	a.wantPermits(1, 1)
+}
+
+func TestManyRemovedExtraPermitsAreAllPutBack(t *testing.T) {
+	const holders = 600
+	a, _ := setup(t, 2*holders)
+	a.complete(numbered(holders, func(holder string) any { return semaphore.Acquire{Holder: holder, Permits: 2} })...)
+	a.raw("ZREMRANGEBYRANK", "k:holders", 0, holders-1)
+	a.complete()
+	a.wantPermits(0, 2*holders)
 }
