@@ -136,7 +136,7 @@ local function leased_grants(members)
 
   local grants = {}
   for _, member in ipairs(members) do
-    if not Grants.parent_of(member) then
+    if not Grants.parent_of(member) and not Grants.is_quarantined(member) then -- a recovery reads both as raw holders
       grants[#grants + 1] = Grants.peek(member)
     end
   end

@@ -37,6 +37,27 @@ func TestLostKeyStopsGrantsUntilTheLeasesHaveEnded(t *testing.T) {
 	}
 }
 
+// An operator releases each holder that is listed. The recovery then waits only for the permits in quarantine.
+func TestRecoveryListsOnlyHoldersAndKeepsTheirDetails(t *testing.T) {
+	a, _ := setup(t, 4)
+	a.do(withQuarantine(time.Minute), acquire("crashed"))
+	a.advance(time.Minute)
+	g := a.grant(semaphore.Acquire{Holder: "x", Permits: 2, Label: "job", Owner: "p"})
+	a.raw("DEL", "k:holders")
+
+	results := a.do(semaphore.Renew{Holder: "x"}, semaphore.Inspect{})
+	a.equal(results[1].Value.(*semaphore.Info).InUse, int64(3))
+	want := semaphore.HolderRow{Holder: "x", Token: g.Token, Slot: -1, Permits: 2, Remaining: 90 * time.Second, Label: "job"}
+	a.equal(a.holders(), []semaphore.HolderRow{want})
+	a.want("1", semaphore.Release{Holder: "x", Token: g.Token, Owner: "p"})
+	a.equal(a.info().Recovery, 30*time.Second)
+
+	a.advance(time.Minute)
+	a.want("y@0", acquire("y"))
+	info := a.info()
+	a.equal([]int64{info.Holders, info.InUse, info.Quarantined}, []int64{1, 1, 0})
+}
+
 func TestRecoveryWaitsForTheLongestOfManyLeases(t *testing.T) {
 	const holders = 2000
 	a, _ := setup(t, holders)
