@@ -121,6 +121,50 @@ func TestMinTokenDoesNotRaiseTheTokensOfOtherSemaphores(t *testing.T) {
 	}
 }
 
+func TestTokensIncreaseAfterRedisHasLostItsDataAndItsClockHasGoneBack(t *testing.T) {
+	e := open(t, redisd.Run(t).URL())
+	seen := time.Now().Add(time.Hour).UnixMicro()
+	e.env.raiseTokenFloor(seen) // as a grant does
+	if got := one(e, acquire("x", 0)).Value.(*semaphore.Grant).Token; got <= seen {
+		t.Errorf("got token %d, want one above %d", got, seen)
+	}
+}
+
+func TestFullRedisRejectsAcquiresOnlyWhileItIsFull(t *testing.T) {
+	r := redisd.Run(t)
+	e := open(t, r.URL())
+	one(e, acquire("x", 0))
+
+	r.MustDo(t, "CONFIG", "SET", "maxmemory", 1)
+	if got := one(e, semaphore.Release{Key: "k", Holder: "x"}); got.Value != semaphore.Number(1) {
+		t.Errorf("the release got %+v, want 1", got)
+	}
+	wantCode(t, one(e, acquire("y", 0)), semaphore.CodeOOM)
+
+	r.MustDo(t, "CONFIG", "SET", "maxmemory", 0)
+	if got := one(e, acquire("y", 0)); got.Value == nil {
+		t.Errorf("got %+v, want a grant", got)
+	}
+}
+
+// Redis hands a pushed permit straight to a blocked client, so the server has to be among those.
+func TestRawClientsDoNotStarveTheQueue(t *testing.T) {
+	r := redisd.Run(t)
+	e := open(t, r.URL())
+	one(e, semaphore.Create{Key: "k", Capacity: 1})
+	r.MustDo(t, "EVAL", "redis.call('RPOP', 'sem:k:permits'); redis.call('ZADD', 'sem:k:holders', 'inf', 'raw')", 0)
+	waiting := one(e, acquire("x", testutil.Timeout))
+	testutil.Until(t, "the server blocks", func() bool { return r.Field("blocked_clients") == "1" })
+
+	r.MustDo(t, "EVAL", "redis.call('ZREM', 'sem:k:holders', 'raw'); redis.call('RPUSH', 'sem:k:permits', 'p')", 0)
+	if permit := r.MustDo(t, "RPOP", "sem:k:permits"); permit != nil {
+		t.Error("a later raw client has got the permit")
+	}
+	if got := outcome(waiting); got.Value == nil {
+		t.Errorf("got %+v, want a grant", got)
+	}
+}
+
 func TestTokensFarAheadOfTheClockAreLoggedOnce(t *testing.T) {
 	var log testutil.LogBuffer
 	e := open(t, redisd.Run(t).URL(), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })

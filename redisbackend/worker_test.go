@@ -140,6 +140,151 @@ func TestDeferredLeaveDoesNotOvertakeItsRequeuedAcquire(t *testing.T) {
 	}
 }
 
+// An event can end a wait while its Acquire is being requeued.
+func TestRequeueOfAnEndedWaitLeavesNothingBehind(t *testing.T) {
+	grant := func(token int64) any { return &semaphore.Grant{Holder: "0", Token: token, Lease: time.Minute} }
+	for _, tt := range []struct {
+		name          string
+		event, result any
+		want          string
+	}{
+		{"canceled, then queued", nil, script.Queued{}, "script.Revoke"},
+		{"canceled, then granted", nil, grant(1), "script.Revoke"},
+		{"granted, then granted anew", grant(1), grant(2), "script.Revoke"},
+		{"the same grant twice", grant(1), grant(1), ""},
+	} {
+		w := timedOutWorker(1)
+		w.resync()
+		w.resync() // a waiter is requeued only once
+		w.Args(0)
+		event := script.Result{Reply: semaphore.Reply{Value: tt.event}, Event: true, Ticket: w.inFlight[0].Ticket}
+		w.handleReply(&script.Reply{Results: []script.Result{event, {Reply: semaphore.Reply{Value: tt.result}}, {}}})
+		w.Args(0)
+		if got := requestsOf(w, "0"); got != tt.want {
+			t.Errorf("%s: the next call has %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// addRequest adds a client's request, and returns where its reply will be.
+func addRequest(w *worker, request semaphore.Request) *semaphore.Reply {
+	o := &op{Op: script.Op{Request: request}, reply: new(semaphore.Reply), batch: new(sync.WaitGroup)}
+	o.batch.Add(1)
+	w.add(o, time.Now())
+	return o.reply
+}
+
+// The event of a grant can precede the result of its Acquire, if Redis has lost the reply that said "queued".
+func TestGrantWithoutAWaiterIsRevokedUnlessItsAcquireIsInFlight(t *testing.T) {
+	w := timedOutWorker(0)
+	addRequest(w, acquire("repeated", time.Hour))
+	w.Args(0)
+	grant := func(holder string, ticket uint64) script.Result {
+		return script.Result{Reply: semaphore.Reply{Value: &semaphore.Grant{Holder: holder}}, Event: true, Ticket: ticket}
+	}
+	w.handleReply(&script.Reply{Results: []script.Result{grant("repeated", w.inFlight[0].Ticket), grant("gone", 1)}})
+	w.Args(0)
+	if got, want := requestsOf(w, "repeated")+", "+requestsOf(w, "gone"), "semaphore.Acquire, script.Revoke"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestWaitThatIsCanceledInFlightLeavesTheQueue(t *testing.T) {
+	w := timedOutWorker(0)
+	addRequest(w, acquire("x", time.Hour))
+	w.Args(0)
+	w.leave(w.inFlight[0], dropPosition, nil)
+	w.handleReply(&script.Reply{Results: []script.Result{{Reply: semaphore.Reply{Value: script.Queued{}}}}})
+	w.Args(0)
+	if got, want := requestsOf(w, "x"), "script.Leave"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	w.halt()
+}
+
+// The admission would be lost, and large requests would in the end all get BUSY.
+func TestWorkerThatWaitsForAdmissionIsNotRemoved(t *testing.T) {
+	w := timedOutWorker(0)
+	w.env.admissions.taken = maxAdmitted
+	deferAll(w)
+	if w.idle() {
+		t.Error("the worker is idle")
+	}
+}
+
+func TestRejectedCallFailsNewRequestsButNoWaiter(t *testing.T) {
+	w := timedOutWorker(1)
+	w.resync()
+	reply := addRequest(w, semaphore.Release{Key: "k", Holder: "h"})
+	w.Args(0)
+	w.handleFailure(&conn.RejectedError{Reply: "NOPERM no permissions"})
+	wantCode(t, *reply, semaphore.CodeBackend)
+
+	w.Args(0)
+	if got, want := requestsOf(w, "0"), "semaphore.Acquire script.Leave"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestRequestIsSentAgainAfterACallThatDidNothing(t *testing.T) {
+	full := &conn.RejectedError{Reply: "OOM command not allowed"}
+	for name, failures := range map[string][]error{
+		"late":            {nil}, // the reply is empty
+		"full, then down": {full, conn.ErrUnavailable},
+	} {
+		w := timedOutWorker(0)
+		w.env.submit = func(...conn.Call) {}
+		addRequest(w, acquire("x", 0))
+		deferAll(w)
+		for _, err := range failures {
+			w.Args(0)
+			w.Done("", err)
+		}
+		if w.phase != submitted {
+			t.Errorf("%s: no call follows", name)
+		}
+		w.Args(0)
+		if got := requestsOf(w, "x"); got != "semaphore.Acquire" || w.call.OutOfMemory {
+			t.Errorf("%s: the next call has %q and OutOfMemory=%v, want an ordinary acquire", name, got, w.call.OutOfMemory)
+		}
+	}
+}
+
+func TestWorkerCallsWhenRedisAsksForItAndIsThenIdle(t *testing.T) {
+	for _, delay := range []time.Duration{0, 20 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			w := timedOutWorker(0)
+			calls := make(chan time.Time, 1)
+			w.env.submit = func(...conn.Call) { calls <- time.Now() }
+			asked := time.Now()
+			w.mu.Lock()
+			w.handleReply(&script.Reply{NextCall: delay})
+			w.unlockAndSubmit()
+			if got := (<-calls).Sub(asked); got != delay {
+				t.Errorf("the call came after %v, want %v", got, delay)
+			}
+
+			w.Args(0)
+			w.Done("", conn.ErrUnavailable)
+			if !w.idle() {
+				t.Error("the worker is never removed")
+			}
+		})
+	}
+}
+
+func TestDeferredReconcileCountsThePermitsOfAllItsCalls(t *testing.T) {
+	w := timedOutWorker(0)
+	reply := addRequest(w, semaphore.Reconcile{Key: "k"})
+	w.Args(0)
+	w.handleReply(&script.Reply{Reclaimed: 200})
+	w.Args(0)
+	w.handleReply(&script.Reply{Results: []script.Result{{Reply: semaphore.Reply{Value: semaphore.Number(30)}}}})
+	if reply.Value != semaphore.Number(230) {
+		t.Errorf("got %v, want 230", reply.Value)
+	}
+}
+
 func TestDeleteEndsWaitsWithoutHoldingUpTheConnection(t *testing.T) {
 	w := timedOutWorker(2)
 	waiters := slices.Collect(maps.Values(w.waiters))
@@ -150,6 +295,9 @@ func TestDeleteEndsWaitsWithoutHoldingUpTheConnection(t *testing.T) {
 	w.handleEvent(script.Result{Reply: semaphore.Reply{Value: script.Deleted{}}, Event: true}, 0)
 	if !requeued.finished || queued.finished {
 		t.Errorf("ended at once: got %v for the requeued waiter and %v for the other, want only the first", requeued.finished, queued.finished)
+	}
+	if w.hasQueuedWaiters() {
+		t.Error("the worker would mix the old waiters with those of a new semaphore")
 	}
 	w.mu.Unlock()
 
