@@ -440,6 +440,16 @@ browserTest("Redis mode does not claim to know the oldest of many holders", asyn
   await says(section(page, "Why requests wait"), /only the \d+ listed holders, so there may be an older one/);
 });
 
+// With this many permits, the first page of SEM.HOLDERS has only a few of the holders, or none.
+browserTest("Redis mode lists all holders of large grants", async (t, open) => {
+  const server = await startRedisMode(t);
+  await server.create("db", 16 * 64);
+  for (let i = 0; i < 16; i++) await server.acquire("db", `job-${i}`, { permits: 64 });
+
+  const page = await open(server, "/semaphores/db");
+  await says(section(page, "Holders").locator("footer"), /^1–10 of 16\D/);
+});
+
 browserTest("a search finds holders beyond the first page, and waiters", async (t, open) => {
   const server = await startServer(t);
   await server.create("db", 221);
