@@ -160,6 +160,11 @@ func TestWaitThatEndsLearnsWhyAndWhenToRetry(t *testing.T) {
 		b.equal(result.RetryAfter, 59*time.Second)
 		b.equal(result.WaitReason, semaphore.WaitPause)
 	}
+
+	// A retry before that time waits, even if it returns to the head of the queue.
+	b.want("Queued", wait("y"))
+	b.want("nil", b.hangUp("y"))
+	a.want("nil Queued", acquire("y"), wait("y"))
 }
 
 func TestClockThatGoesBackNeitherFillsNorFreezesABucket(t *testing.T) {
@@ -211,6 +216,12 @@ func TestNewPeriodOrAmountAppliesAtOnce(t *testing.T) {
 	a.do(withBudget(9, semaphore.NewBudget(50, time.Second/2, 100)))
 	a.do(withBudget(9, semaphore.NewBudget(100, time.Second, 100)), waitWithCost("x", 80))
 	a.equal(a.info().BudgetAvailable, int64(20))
+
+	// A default burst follows the amount.
+	a, _ = setup(t, 9)
+	a.do(withBudget(9, semaphore.NewBudget(100, time.Second, 0)))
+	a.do(withBudget(9, semaphore.OptionalRate{Set: true, Amount: 1000, Period: time.Second}))
+	a.equal(a.info().Settings.Budget.Burst, int64(50))
 }
 
 func TestIdleWaitsForThePauseAndTheBuckets(t *testing.T) {
