@@ -76,6 +76,11 @@ func TestMaxHoldCapsEveryLease(t *testing.T) {
 		t.Errorf("got lease %v, want 1s", g.Lease)
 	}
 	wantNumber(t, n.at(700, semaphore.Renew{Key: "k", Holder: "a"}), 300)
+
+	// Half a millisecond is left. A reply of 0 would mean that the permit is lost.
+	rewind(n.s)
+	wantNumber(t, n.apply(entryOf(999_500, renew("a"))).Batches[0].Replies, 1)
+
 	wantNumber(t, n.at(1000, semaphore.Renew{Key: "k", Holder: "a"}), 0)
 	wantCode(t, n.at(1000, acquire("a", 1, semaphore.Persist, 0)), semaphore.CodeInvalid)
 }
