@@ -102,6 +102,7 @@ func TestRedisModeLoadSurvivesSentinelFailover(t *testing.T) {
 	servers := redismode.StartAsDocumentedUser(t, s.URL(), s.Servers)
 	testMasterCrash(t, servers, s.Servers[0], 2, func() *redisd.Server {
 		noError(t, s.Moved(s.Servers[0]))
+		s.KeepMaster(t)
 		master, err := s.Leader()
 		noError(t, err)
 		return master

@@ -146,6 +146,17 @@ func (s *Sentinels) Moved(old *Server) error {
 	})
 }
 
+// KeepMaster stops the Sentinels from starting a failover. All of them must be running.
+//
+// A test that relies on the result of a failover needs this right after Moved. A Sentinel can take a second to connect to
+// the new master, which is longer than down-after-milliseconds. It then replaces that master too.
+func (s *Sentinels) KeepMaster(t testing.TB) {
+	t.Helper()
+	for _, w := range s.Watchers {
+		w.MustDo(t, "SENTINEL", "SET", Master, "down-after-milliseconds", time.Hour.Milliseconds())
+	}
+}
+
 func addrs(servers []*Server) []string {
 	var all []string
 	for _, s := range servers {

@@ -107,10 +107,7 @@ func TestMasterAtNewAddressGetsNoMoreGrace(t *testing.T) {
 func TestReplicaGraceIsDoubledWhileASentinelNamesAnotherMaster(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
-	for _, sentinel := range s.Watchers {
-		// A busy machine must not cause a failover.
-		sentinel.MustDo(t, "SENTINEL", "SET", redisd.Master, "down-after-milliseconds", time.Hour.Milliseconds())
-	}
+	s.KeepMaster(t) // a busy machine must not cause a failover
 	first := s.Watchers[0]
 	silent := s.Watchers[1]
 	dissenter := s.Watchers[2]

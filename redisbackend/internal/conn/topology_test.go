@@ -59,6 +59,7 @@ func TestSentinelFailover(t *testing.T) {
 			old := leader(t, s)
 			crash(old)
 			must(t, s.Moved(old))
+			s.KeepMaster(t)
 			awaitMaster(t, c, "n", leader(t, s))
 			load.awaitProgress()
 			in.awaitMessage(t, leader(t, s))
@@ -88,10 +89,7 @@ func TestFailedSentinelIsReplaced(t *testing.T) {
 func TestStartWithoutReplicasNeedsMostSentinels(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
-	for _, sentinel := range s.Watchers {
-		// A busy machine must not cause a failover.
-		sentinel.MustDo(t, "SENTINEL", "SET", redisd.Master, "down-after-milliseconds", time.Hour.Milliseconds())
-	}
+	s.KeepMaster(t) // a busy machine must not cause a failover
 	first := s.Watchers[0]
 	second := s.Watchers[1]
 	third := s.Watchers[2]
