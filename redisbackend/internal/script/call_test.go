@@ -345,7 +345,9 @@ func TestKeyOfTheWrongTypeFailsACallBeforeAnyWrite(t *testing.T) {
 
 				_, err := a.send(a.nextCall(batch...))
 				if err == nil {
-					f.equal(f.dump()[key], before[key])
+					if f.dump()[key] != before[key] {
+						t.Errorf("%+v has changed %s, although it has the wrong type", batch, key)
+					}
 					continue // the call does not need this key
 				}
 				if !strings.HasPrefix(err.Error(), "WRONGTYPE key "+key) {
