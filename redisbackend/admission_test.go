@@ -22,10 +22,10 @@ import (
 func roundTrip(ctx context.Context, r *redis.Client, calls []conn.Call) {
 	var commands [][]any
 	for _, call := range calls {
-		commands = append(commands, call.Args(time.Now().Add(time.Hour).UnixMilli()))
+		commands = append(commands, call.Args(time.Now().Add(time.Hour).UnixMilli(), &conn.Watermark{Key: "watermark"}))
 	}
 	for i, call := range calls {
-		call.Done(r.Do(ctx, commands[i]...).Text())
+		call.Done(r.Do(ctx, commands[i]...).StringSlice())
 	}
 }
 
@@ -34,7 +34,7 @@ func TestRoundTripCreatesOnlyAFewLargeSemaphores(t *testing.T) {
 	r := redis.NewClient(&redis.Options{Addr: redisd.Run(t).Addr, ReadTimeout: -1})
 	defer r.Close()
 	env := timedOutWorker(0).env
-	r.FunctionLoad(t.Context(), env.caller.Library.Source)
+	loadLibrary(t, r, env)
 	var submitted []conn.Call
 	env.submit = func(calls ...conn.Call) { submitted = append(submitted, calls...) }
 	for i := range semaphores {
@@ -67,13 +67,13 @@ func TestFailingWorkerKeepsNoAdmission(t *testing.T) {
 	for _, failsFirst := range []bool{false, true} {
 		w.env.admissions.taken = maxAdmitted
 		w.requestAdmission()
-		w.Args(0)
+		w.Args(0, new(conn.Watermark))
 		if failsFirst {
-			w.Done("", io.EOF)
+			w.Done(nil, io.EOF)
 			w.env.admissions.release()
 		} else {
 			w.env.admissions.release()
-			w.Done("", io.EOF)
+			w.Done(nil, io.EOF)
 		}
 		if w.admission != notAdmitted || w.env.admissions.taken != maxAdmitted-1 {
 			t.Errorf("failsFirst=%v: the worker is still admitted", failsFirst)
@@ -86,7 +86,7 @@ func TestCallWithLongTextsHasFewerOps(t *testing.T) {
 	for range script.MaxOps {
 		w.add(internalOp(semaphore.Renew{Holder: strings.Repeat("h", semaphore.MaxName)}), time.Now())
 	}
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if got, want := len(w.inFlight), script.MaxTextBytes/semaphore.MaxName; got != want {
 		t.Errorf("got %d ops, want %d", got, want)
 	}
@@ -97,7 +97,7 @@ func TestRenewalPassesADeferredRequest(t *testing.T) {
 	large := &op{Op: script.Op{Request: semaphore.Acquire{Holder: "large", Permits: script.MaxPermits}}}
 	w.env.admissions.taken = maxAdmitted
 	w.add(large, time.Now())
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	w.handleReply(&script.Reply{Unfinished: true, NextCall: -1})
 	if w.claimCall() {
 		t.Fatal("the worker calls again without admission")
@@ -108,7 +108,7 @@ func TestRenewalPassesADeferredRequest(t *testing.T) {
 	if !w.claimCall() {
 		t.Fatal("the renewal waits for admission")
 	}
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if !slices.Equal(w.inFlight, []*op{renew, large}) {
 		t.Error("the renewal is not the first op of the call")
 	}
@@ -116,7 +116,7 @@ func TestRenewalPassesADeferredRequest(t *testing.T) {
 
 // deferAll lets Redis answer the worker's next call without executing an op.
 func deferAll(w *worker) {
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	w.handleReply(&script.Reply{Unfinished: true, NextCall: -1})
 }
 
@@ -148,12 +148,12 @@ func TestAdmissionSurvivesTheRetryForAFullRedis(t *testing.T) {
 	w := timedOutWorker(0)
 	w.env.submit = func(...conn.Call) {}
 	w.add(&op{Op: script.Op{Request: semaphore.Release{Holder: "large"}}}, time.Now())
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	w.env.admissions.taken = maxAdmitted
 	newWorker(w.env, "other").requestAdmission()
 
-	w.Done("", &conn.RejectedError{Reply: "OOM command not allowed"})
-	w.Args(0)
+	w.Done(nil, &conn.RejectedError{Reply: "OOM command not allowed"})
+	w.Args(0, new(conn.Watermark))
 	if !w.call.OutOfMemory || !w.call.Admitted {
 		t.Errorf("the retry has OutOfMemory=%v and Admitted=%v, want both", w.call.OutOfMemory, w.call.Admitted)
 	}

@@ -13,7 +13,7 @@ import (
 
 // Config configures an Engine. Start from DefaultConfig.
 type Config struct {
-	// Redis holds the connection options. The engine sets the library, the counter keys, the channel and the logger.
+	// Redis holds the connection options. The engine sets the library, the watermarks, the channel and the logger.
 	Redis  conn.Options
 	Prefix string // starts the names of all keys and channels
 	Limits semaphore.Limits

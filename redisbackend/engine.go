@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	openTimeout  = 5 * time.Second // for the first attempt to connect
+	openTimeout  = 5 * time.Second // for the first attempt to connect, and to read the semaphores
 	closeTimeout = 3 * time.Second // for the requests in progress
 )
 
@@ -52,8 +52,9 @@ func Open(cfg Config) (*Engine, error) {
 	options := cfg.Redis
 	options.Library = env.caller.Library.Source
 	options.Check = env.caller.Library.CheckACL(env.layout)
-	options.CounterKeys = env.layout.WriteCounters(env.caller.ID)
-	options.TouchFunction = env.caller.Library.TouchFunction()
+	options.Watermarks = env.layout.Watermarks(env.caller.ID)
+	options.Touch = env.caller.Touch
+	options.OnLoss = env.memory.noteLoss
 	options.Channel = env.layout.Channel(env.caller.ID)
 	options.OnMessage = e.workers.wake
 	options.Logger = cfg.Logger
@@ -66,6 +67,7 @@ func Open(cfg Config) (*Engine, error) {
 	}
 	env.submit = e.client.Submit
 	env.send = e.client.Send
+	env.watermark = e.client.Watermark
 	e.registry = registry{client: e.client.Redis(), keys: env.layout.Registries()}
 	cfg.Metrics.registerGauges(env.waiters.Load, e.Ready)
 	cfg.Metrics.registerLostWrites(e.client.LostWrites)
@@ -80,6 +82,12 @@ func Open(cfg Config) (*Engine, error) {
 	for range reservers {
 		e.background.Go(func() { reservePermits(e.halted, env, e.client.Redis(), e.workers) })
 	}
+	restorer := &restorer{env: env, client: e.client, workers: e.workers}
+	e.background.Go(func() { restorer.run(e.halted) })
+
+	// A deployment stops the old server as soon as this one is ready. By then, this one should know the semaphores.
+	e.background.Go(func() { rechecker{env: env, client: e.client}.run(e.halted, cancel) })
+	<-ctx.Done()
 	return e, nil
 }
 
@@ -146,14 +154,24 @@ func (e *Engine) Report() []Field {
 // then closes its connections.
 func (e *Engine) Halt() { e.halt() }
 
+// awaitRestore lets a restore finish, because no other server may know what this one does.
+func (e *Engine) awaitRestore(ctx context.Context) {
+	for !e.env.memory.isWhole() && e.client.Ready() == nil {
+		if !sleep(ctx, drainInterval) {
+			return
+		}
+	}
+}
+
 // Close detaches all waiters, gives the requests in progress a few seconds, then halts the engine and waits for
 // its goroutines. It may be called more than once.
 func (e *Engine) Close() error {
 	e.closeOnce.Do(func() {
 		ctx, cancel := context.WithTimeout(e.halted, closeTimeout)
 		defer cancel()
+		e.awaitRestore(ctx)
 		e.workers.drain(ctx)
-		e.client.ExpireCounters(ctx)
+		e.client.ExpireWatermarks(ctx)
 		e.halt()
 		e.background.Wait()
 	})

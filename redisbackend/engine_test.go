@@ -2,8 +2,10 @@ package redisbackend
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -36,7 +38,7 @@ func TestCloseAnswersWaitersAndLaterRequests(t *testing.T) {
 	}
 }
 
-func TestCloseLetsTheWriteCounterExpire(t *testing.T) {
+func TestCloseLetsTheWatermarkExpire(t *testing.T) {
 	r := redisd.Run(t)
 	e := open(t, r.URL())
 	e.Close()
@@ -220,11 +222,11 @@ func TestReconcilerVisitsEveryPageAndCountsItsWork(t *testing.T) {
 	e := open(t, r.URL(), func(c *Config) {
 		c.ReconcileEvery, c.ReconcileGrace, c.Metrics = 100*time.Millisecond, 100*time.Millisecond, m
 	})
-	for i := range probeBatch + 1 {
+	for i := range walkBatch + 1 {
 		one(e, semaphore.Create{Key: fmt.Sprint(i), Capacity: 1})
 	}
 	r.Do("SET", "sem:0:permits", "a key of the wrong type does not stop the pass")
-	r.Do("RPOP", fmt.Sprint("sem:", probeBatch, ":permits"))
+	r.Do("RPOP", fmt.Sprint("sem:", walkBatch, ":permits"))
 	one(e, semaphore.Acquire{Key: "1", Holder: "x", Permits: 1, Lease: time.Millisecond})
 	one(e, semaphore.Create{Key: "idle", Settings: semaphore.Settings{Idle: semaphore.Some(time.Millisecond)}})
 	for _, counter := range []prometheus.Counter{m.granted, m.expired, m.removed, m.reconciled} {
@@ -256,7 +258,7 @@ func TestReconcilerPassEndsWhileNewNamesKeepComing(t *testing.T) {
 			created++
 		}
 	}
-	const existing = probeBatch + 1
+	const existing = walkBatch + 1
 	createIdle(existing)
 
 	client := redis.NewClient(&redis.Options{Addr: r.Addr})
@@ -265,8 +267,8 @@ func TestReconcilerPassEndsWhileNewNamesKeepComing(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.AddHook(afterEachPipeline(func() {
-		if created < 4*probeBatch { // or this test would not end either
-			createIdle(probeBatch / 2)
+		if created < 4*walkBatch { // or this test would not end either
+			createIdle(walkBatch / 2)
 		}
 	}))
 	if err := newReconciler(e.workers.env, client, e.workers).pass(t.Context()); err != nil {
@@ -287,5 +289,39 @@ func TestReconcilerYieldsToAnotherServer(t *testing.T) {
 	}
 	if got := metrics.ToFloat64(m.passes); got != 1 {
 		t.Errorf("got %v passes, want 1", got)
+	}
+}
+
+func TestMemoryKeepsOnlyWhatWouldBeMissed(t *testing.T) {
+	r := redisd.Run(t)
+	e := open(t, r.URL())
+	other := open(t, r.URL())
+	take := func(e *Engine, key, holder string) {
+		one(e, semaphore.Acquire{Key: key, Holder: holder, Permits: 1, Lease: time.Hour, Create: true, Capacity: 2})
+	}
+	take(e, "held", "stays")
+	for i := range 100 {
+		holder := fmt.Sprint(i)
+		take(e, "held", holder)
+		one(other, semaphore.Release{Key: "held", Holder: holder})
+		take(e, "unused"+holder, holder)
+		one(e, semaphore.Release{Key: "unused" + holder, Holder: holder})
+	}
+	one(e, semaphore.Create{Key: "explicit", Capacity: 1})
+	one(e, semaphore.Create{Key: "deleted", Capacity: 1})
+	one(other, semaphore.Delete{Key: "deleted"})
+	take(other, "foreign", "x")
+
+	recheck := rechecker{env: e.env, client: e.client}
+	for range idleRefreshes + 2 {
+		if err := errors.Join(recheck.refresh(t.Context()), recheck.discover(t.Context(), 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := slices.Sorted(slices.Values(e.env.memory.names())); fmt.Sprint(got) != "[explicit foreign held]" {
+		t.Errorf("the memory has %v, want explicit, foreign and held", got)
+	}
+	if held, _ := e.env.memory.backup("held"); len(held.sightings) != 1 || held.sightings[0].Holder() != "stays" {
+		t.Errorf("got the grants %+v, want only that of stays", held.sightings)
 	}
 }

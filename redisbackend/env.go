@@ -1,6 +1,7 @@
 package redisbackend
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -12,15 +13,17 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// env is the state shared by the key workers and the reconciler.
+// env is the state shared by the key workers and the background tasks.
 type env struct {
 	Config
 	caller script.Caller
 	layout *script.Layout
+	memory *memory
 
 	// These are the methods of conn.Client, except in tests.
-	submit func(...conn.Call)
-	send   func(conn.Call, time.Time)
+	submit    func(...conn.Call)
+	send      func(conn.Call, time.Time)
+	watermark func(key string) (*conn.Watermark, error)
 
 	// These are the constants in wait.go, except in tests.
 	maxBlocking  time.Duration
@@ -46,14 +49,16 @@ func newEnv(cfg Config) (*env, error) {
 	e := &env{
 		Config:       cfg,
 		layout:       layout,
+		memory:       newMemory(layout),
 		maxBlocking:  maxBlocking,
 		leaveTimeout: leaveTimeout,
 		contended:    make(chan string, maxContended),
 		caller: script.Caller{
-			ID:      fmt.Sprintf("%016x", rand.Uint64()),
-			Library: script.NewLibrary(),
-			Layout:  layout,
-			Limits:  cfg.Limits,
+			ID:       fmt.Sprintf("%016x", rand.Uint64()),
+			Database: cfg.Redis.Target.DB,
+			Library:  script.NewLibrary(),
+			Layout:   layout,
+			Limits:   cfg.Limits,
 			// The stored reply must outlast the retries of a call, which normally end after Hold. Only waiters and
 			// internal ops are retried for longer, and it is harmless to execute those twice.
 			ReplyTTL: cfg.Hold + 30*time.Second,
@@ -67,6 +72,27 @@ func newEnv(cfg Config) (*env, error) {
 // callDeadline returns the deadline of a call that is sent now. Both times are Unix milliseconds on Redis's clock.
 func (e *env) callDeadline(now int64) int64 {
 	return now + max(time.Second, 2*e.Redis.Timeout).Milliseconds()
+}
+
+// guard sets the fields of a call that keep it from relying on data that Redis has lost.
+func (e *env) guard(name string, call *script.Call, watermark *conn.Watermark) {
+	call.TokenFloor = e.tokenFloor.Load()
+	call.Watermark = watermark.Key
+	call.KnownStamp = watermark.Known()
+	call.Revision = e.memory.requiredRevision(name)
+}
+
+// parseReply decodes the reply to a guarded call. It must run before any client learns of that reply.
+func (e *env) parseReply(name string, call *script.Call, watermark *conn.Watermark, texts []string) (*script.Reply, error) {
+	reply, err := script.ParseReply(texts, call.Ops)
+	if errors.Is(err, script.ErrLost) {
+		e.memory.noteMissing(name, call.Revision)
+	}
+	if err != nil {
+		return nil, err
+	}
+	watermark.Raise(reply.Journal.Stamp)
+	return reply, nil
 }
 
 // checkTokenLead warns about the first token that MINTOKEN has put far ahead of the clock.

@@ -31,6 +31,10 @@ type Metrics struct {
 	passSeconds prometheus.Histogram
 	reconciled  prometheus.Counter
 	removed     prometheus.Counter
+
+	restoredSemaphores prometheus.Counter
+	restoredPermits    prometheus.Counter
+	unrestored         prometheus.Counter
 }
 
 // NewMetrics creates and registers the metrics of one Engine.
@@ -72,6 +76,10 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}),
 		reconciled: counter("semserver_permits_reconciled_total", "Permits restored by SEM.RECONCILE and the reconciler."),
 		removed:    counter("semserver_idle_semaphores_deleted_total", "Semaphores deleted because they were idle."),
+
+		restoredSemaphores: counter("semserver_redis_restored_semaphores_total", "Semaphores that this server has restored after Redis lost them."),
+		restoredPermits:    counter("semserver_redis_restored_permits_total", "Held permits that this server has restored after Redis lost them."),
+		unrestored:         counter("semserver_redis_unrestored_grants_total", "Grants that could not be restored, because their slot was granted again."),
 	}
 }
 
@@ -95,7 +103,7 @@ func (m *Metrics) registerGauges(waiters func() int64, ready func() error) {
 func (m *Metrics) registerLostWrites(count func() int64) {
 	opts := prometheus.CounterOpts{
 		Name: "semserver_redis_write_losses_total",
-		Help: "Times that Redis lost writes that it had acknowledged to this server, as in a failover or a restart.",
+		Help: "Times that Redis lost writes that it had acknowledged to this server, as in a crash, a flush or a failover.",
 	}
 	m.factory.NewCounterFunc(opts, func() float64 { return float64(count()) })
 }

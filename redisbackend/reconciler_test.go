@@ -103,7 +103,7 @@ func (s *shortfall) restore(want float64, actions map[string]func()) {
 	client.AddHook(graceHook{actions: actions, seen: map[string]int{}})
 	planned := len(actions)
 
-	err := newReconciler(s.engine.env, client, s.engine.workers).restore(s.ctx, "k")
+	err := newReconciler(s.engine.env, client, s.engine.workers).replenish(s.ctx, "k")
 	if err != nil && s.ctx.Err() == nil {
 		s.t.Fatal(err)
 	}

@@ -22,11 +22,10 @@ const (
 type registry struct {
 	client redis.UniversalClient
 	keys   []string
-	// maxScores maps a key to the highest score that the method page reads from that key. endAtNewest adds the entries.
-	// The map may be nil if endAtNewest is never called.
+	// maxScores maps a key to the highest score that the method page reads from that key. It may be nil.
 	maxScores map[string]float64
-	// skipMigrating makes page leave out the keys whose hash slots are being moved, instead of failing.
-	skipMigrating bool
+	// skipMigrating, if set, makes page leave out the keys whose hash slots are being moved. page then calls it.
+	skipMigrating func()
 }
 
 // scan answers SEM.SCAN. While Redis is unavailable, it retries for hold, counted from began.
@@ -48,23 +47,6 @@ func (r registry) scan(ctx context.Context, s semaphore.Scan, began time.Time, h
 			return semaphore.Reply{Err: errUnavailable}
 		}
 	}
-}
-
-// endAtNewest makes page ignore the names that are added to the cursor's key from now on. Only the first call for a
-// key has an effect.
-func (r registry) endAtNewest(ctx context.Context, cursor uint64) error {
-	key := r.keys[cursor>>scoreBits]
-	if _, limited := r.maxScores[key]; limited {
-		return nil
-	}
-	newest, err := r.client.ZRangeWithScores(ctx, key, -1, -1).Result()
-	if err != nil && !isMigrating(err) {
-		return fmt.Errorf("read registry: %w", conn.Classify(err))
-	}
-	if len(newest) > 0 {
-		r.maxScores[key] = newest[0].Score
-	}
-	return nil
 }
 
 // page returns up to count names. As with SCAN, a page can be empty although more follow.
@@ -90,8 +72,9 @@ func (r registry) page(ctx context.Context, cursor uint64, count int) (*semaphor
 		minScore = 0 // the cursor's score concerns only its own key
 	}
 	_, err := pipe.Exec(ctx)
-	skipped := r.skipMigrating && isMigrating(err)
-	if err != nil && !skipped {
+	if r.skipMigrating != nil && isMigrating(err) {
+		r.skipMigrating()
+	} else if err != nil {
 		return nil, fmt.Errorf("read registry: %w", conn.Classify(err))
 	}
 

@@ -45,7 +45,7 @@ func TestClientDoesNotWaitForABacklogOfLeaves(t *testing.T) {
 	w := timedOutWorker(3 * script.MaxOps)
 	renew := &op{Op: script.Op{Request: semaphore.Renew{Key: "k", Holder: "h"}}}
 	w.add(renew, time.Now())
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if got := slices.Index(w.inFlight, renew); got != script.MaxOps-1 || len(w.inFlight) != script.MaxOps {
 		t.Errorf("got the renewal at index %d of %d ops, want it at the end of a full call", got, len(w.inFlight))
 	}
@@ -54,7 +54,7 @@ func TestClientDoesNotWaitForABacklogOfLeaves(t *testing.T) {
 func TestBacklogOfLeavesIsUncertainOnlyIfRedisStopsAnswering(t *testing.T) {
 	const waiters = 3 * script.MaxOps
 	w := timedOutWorker(waiters)
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 
 	w.tick(w.backlogAt.Add(leaveTimeout/2), false)
 	if got := len(w.waiters); got != waiters {
@@ -73,7 +73,7 @@ func TestCallStaysUnresolvedIfItsRetryIsNotSent(t *testing.T) {
 	w := timedOutWorker(0)
 	release := &op{Op: script.Op{Request: semaphore.Release{Key: "k", Holder: "h"}}}
 	w.add(release, time.Now())
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	number := w.call.Number
 
 	w.handleFailure(io.EOF)
@@ -81,7 +81,7 @@ func TestCallStaysUnresolvedIfItsRetryIsNotSent(t *testing.T) {
 	if !release.mayHaveEffect() {
 		t.Error("the release counts as not applied, although its first attempt may have run")
 	}
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if w.call.Number != number {
 		t.Errorf("the call is repeated as number %d, want %d", w.call.Number, number)
 	}
@@ -104,7 +104,7 @@ func TestRequestDoesNotOvertakeTheLeaveOfItsHolder(t *testing.T) {
 	w := timedOutWorker(waiters)
 	last := fmt.Sprint(waiters - 1)
 	w.add(&op{Op: script.Op{Request: acquire(last, 0)}}, time.Now())
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if got, want := requestsOf(w, last), "script.Leave semaphore.Acquire"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -121,7 +121,7 @@ func TestRequestDoesNotOvertakeTheLeaveOfItsHolder(t *testing.T) {
 func TestLeaveDoesNotOvertakeItsRequeuedAcquire(t *testing.T) {
 	w := timedOutWorker(2)
 	w.resync()
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if got, want := requestsOf(w, "1"), "semaphore.Acquire script.Leave"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -130,11 +130,11 @@ func TestLeaveDoesNotOvertakeItsRequeuedAcquire(t *testing.T) {
 // Otherwise the client would get null, and the Acquire would then be granted.
 func TestDeferredLeaveDoesNotOvertakeItsRequeuedAcquire(t *testing.T) {
 	w := timedOutWorker(1)
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	ticket := w.inFlight[0].Request.(script.Leave).Ticket
 	requeue := script.Result{Reply: semaphore.Reply{Value: script.Requeue{}}, Event: true, Ticket: ticket}
 	w.handleReply(&script.Reply{Results: []script.Result{requeue}})
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if got, want := requestsOf(w, "0"), "semaphore.Acquire script.Leave"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -156,10 +156,10 @@ func TestRequeueOfAnEndedWaitLeavesNothingBehind(t *testing.T) {
 		w := timedOutWorker(1)
 		w.resync()
 		w.resync() // a waiter is requeued only once
-		w.Args(0)
+		w.Args(0, new(conn.Watermark))
 		event := script.Result{Reply: semaphore.Reply{Value: tt.event}, Event: true, Ticket: w.inFlight[0].Ticket}
 		w.handleReply(&script.Reply{Results: []script.Result{event, {Reply: semaphore.Reply{Value: tt.result}}, {}}})
-		w.Args(0)
+		w.Args(0, new(conn.Watermark))
 		if got := requestsOf(w, "0"); got != tt.want {
 			t.Errorf("%s: the next call has %q, want %q", tt.name, got, tt.want)
 		}
@@ -178,12 +178,12 @@ func addRequest(w *worker, request semaphore.Request) *semaphore.Reply {
 func TestGrantWithoutAWaiterIsRevokedUnlessItsAcquireIsInFlight(t *testing.T) {
 	w := timedOutWorker(0)
 	addRequest(w, acquire("repeated", time.Hour))
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	grant := func(holder string, ticket uint64) script.Result {
 		return script.Result{Reply: semaphore.Reply{Value: &semaphore.Grant{Holder: holder}}, Event: true, Ticket: ticket}
 	}
 	w.handleReply(&script.Reply{Results: []script.Result{grant("repeated", w.inFlight[0].Ticket), grant("gone", 1)}})
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if got, want := requestsOf(w, "repeated")+", "+requestsOf(w, "gone"), "semaphore.Acquire, script.Revoke"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -192,10 +192,10 @@ func TestGrantWithoutAWaiterIsRevokedUnlessItsAcquireIsInFlight(t *testing.T) {
 func TestWaitThatIsCanceledInFlightLeavesTheQueue(t *testing.T) {
 	w := timedOutWorker(0)
 	addRequest(w, acquire("x", time.Hour))
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	w.leave(w.inFlight[0], dropPosition, nil)
 	w.handleReply(&script.Reply{Results: []script.Result{{Reply: semaphore.Reply{Value: script.Queued{}}}}})
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if got, want := requestsOf(w, "x"), "script.Leave"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -216,11 +216,11 @@ func TestRejectedCallFailsNewRequestsButNoWaiter(t *testing.T) {
 	w := timedOutWorker(1)
 	w.resync()
 	reply := addRequest(w, semaphore.Release{Key: "k", Holder: "h"})
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	w.handleFailure(&conn.RejectedError{Reply: "NOPERM no permissions"})
 	wantCode(t, *reply, semaphore.CodeBackend)
 
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	if got, want := requestsOf(w, "0"), "semaphore.Acquire script.Leave"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -237,13 +237,13 @@ func TestRequestIsSentAgainAfterACallThatDidNothing(t *testing.T) {
 		addRequest(w, acquire("x", 0))
 		deferAll(w)
 		for _, err := range failures {
-			w.Args(0)
-			w.Done("", err)
+			w.Args(0, new(conn.Watermark))
+			w.Done(nil, err)
 		}
 		if w.phase != submitted {
 			t.Errorf("%s: no call follows", name)
 		}
-		w.Args(0)
+		w.Args(0, new(conn.Watermark))
 		if got := requestsOf(w, "x"); got != "semaphore.Acquire" || w.call.OutOfMemory {
 			t.Errorf("%s: the next call has %q and OutOfMemory=%v, want an ordinary acquire", name, got, w.call.OutOfMemory)
 		}
@@ -264,8 +264,8 @@ func TestWorkerCallsWhenRedisAsksForItAndIsThenIdle(t *testing.T) {
 				t.Errorf("the call came after %v, want %v", got, delay)
 			}
 
-			w.Args(0)
-			w.Done("", conn.ErrUnavailable)
+			w.Args(0, new(conn.Watermark))
+			w.Done(nil, conn.ErrUnavailable)
 			if !w.idle() {
 				t.Error("the worker is never removed")
 			}
@@ -276,9 +276,9 @@ func TestWorkerCallsWhenRedisAsksForItAndIsThenIdle(t *testing.T) {
 func TestDeferredReconcileCountsThePermitsOfAllItsCalls(t *testing.T) {
 	w := timedOutWorker(0)
 	reply := addRequest(w, semaphore.Reconcile{Key: "k"})
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	w.handleReply(&script.Reply{Reclaimed: 200})
-	w.Args(0)
+	w.Args(0, new(conn.Watermark))
 	w.handleReply(&script.Reply{Results: []script.Result{{Reply: semaphore.Reply{Value: semaphore.Number(30)}}}})
 	if reply.Value != semaphore.Number(230) {
 		t.Errorf("got %v, want 230", reply.Value)
@@ -337,8 +337,8 @@ func TestOnlyAStuckMigrationEndsTheRetries(t *testing.T) {
 		env.submit = func(calls ...conn.Call) {
 			for _, call := range calls {
 				sent.Add(1)
-				call.Args(0)
-				call.Done("", *failure.Load())
+				call.Args(0, new(conn.Watermark))
+				call.Done(nil, *failure.Load())
 			}
 		}
 		env.send = func(call conn.Call, _ time.Time) { env.submit(call) }

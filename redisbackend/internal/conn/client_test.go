@@ -18,7 +18,7 @@ func TestEachCallGetsItsOwnReply(t *testing.T) {
 		wg.Go(func() {
 			for j := range 100 {
 				want := fmt.Sprint(i, "\x00\r\n", j)
-				call := newCall("k", "ECHO", want)
+				call := wrapped("k", "ECHO", want)
 				if err := run(c, call); err != nil || call.reply != want {
 					t.Errorf("got %q, %v, want %q", call.reply, err, want)
 				}
@@ -47,7 +47,7 @@ func TestPipelineLimits(t *testing.T) {
 		var calls []Call
 		var inFlight, largest int
 		for range tt.calls {
-			call := newCall("k", "ECHO", make([]byte, tt.payload))
+			call := wrapped("k", "ECHO", make([]byte, tt.payload))
 			call.onArgs = func(int64) { inFlight++; largest = max(largest, inFlight) }
 			call.onDone = func() { inFlight-- }
 			calls = append(calls, call)

@@ -28,8 +28,12 @@
 // Redis replicates asynchronously, so a pipeline ends with a WAIT for the replicas that are in sync. If
 // they do not confirm the pipeline in time, its calls have an unknown outcome (replicas.go).
 //
-// A failover to a replica that was out of sync can still lose acknowledged writes. The Client detects the
-// loss (counter.go), and it stops using a master that the Sentinels may have replaced (sentinel.go).
+// The Client stops using a master that the Sentinels may have replaced (sentinel.go).
+//
+// # Lost writes
+//
+// A crash, a flush, or a failover to a replica that was out of sync loses acknowledged writes. A health check finds
+// that out from a watermark, and calls [Options.OnLoss] (watermark.go).
 //
 // # Permissions
 //

@@ -51,7 +51,7 @@ func Classify(err error) error {
 		return fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrMigrating, text)
 	}
 	isTransient := hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "CLUSTERDOWN ", "MASTERDOWN ",
-		"NOREPLICAS ", "MISCONF ", "BUSY ", "UNBLOCKED ", "ERR max number of clients", functionNotFound)
+		"NOREPLICAS ", "MISCONF ", "BUSY ", "UNBLOCKED ", "RESTORING ", "ERR max number of clients", functionNotFound)
 	if isTransient {
 		return unavailable(text)
 	}

@@ -55,7 +55,7 @@ func TestNetworkFaultsUnderLoad(t *testing.T) {
 
 func TestLostReplyIsUnknownAndNotResent(t *testing.T) {
 	s, p, c := openProxy(t)
-	call := newCall("list", "BLMOVE", "list", "list", "LEFT", "LEFT", 0)
+	call := newCall("list", "BLPOP", "list", 0)
 	c.Submit(incr("n"), call)
 	testutil.Until(t, "the call blocks", func() bool { return s.Field("blocked_clients") == "1" })
 	p.Break()

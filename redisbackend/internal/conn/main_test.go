@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -25,7 +26,13 @@ func TestMain(m *testing.M) {
 }
 
 const library = `#!lua name=test
-redis.register_function('incr', function(keys) return tostring(redis.call('INCR', keys[1])) end)
+redis.register_function('incr', function(keys) return {tostring(redis.call('INCR', keys[1]))} end)
+redis.register_function{function_name = 'touch', flags = {'allow-oom'}, callback = function(keys, args)
+	local found = tonumber(redis.call('GET', keys[1])) or 0
+	local stamp = math.max(found, args[1]) + 1
+	if found >= tonumber(args[1]) or args[2] == '1' then redis.call('SET', keys[1], stamp) end
+	return {found, stamp, 0}
+end}
 redis.register_function('crash', function(keys) redis.call('SET', keys[1], 1) redis.call('LPOP', keys[1]) end)
 redis.register_function('refuse', function() return redis.error_reply('WRONGTYPE not a list') end)
 redis.register_function('spin', function() while true do end end)
@@ -53,6 +60,16 @@ func open(t testing.TB, url string, changes ...func(*Options)) *Client {
 	t.Cleanup(c.Close)
 	awaitReady(t, c)
 	return c
+}
+
+func withWatermark(onLoss func(Loss)) func(*Options) {
+	return func(o *Options) {
+		o.Watermarks = slices.Values([]string{"watermark"})
+		o.Touch = func(key string, known int64, acknowledges bool) []any {
+			return []any{"FCALL", "touch", 1, key, known, acknowledges}
+		}
+		o.OnLoss = onLoss
+	}
 }
 
 func shortTimeout(o *Options) { o.Timeout = DefaultTimeout }
@@ -134,18 +151,23 @@ func newCall(key string, args ...any) *testCall {
 	return &testCall{key: key, args: args, onArgs: func(int64) {}, onDone: func() {}, done: make(chan error, 1)}
 }
 
+// wrapped is newCall for a command whose reply is not an array.
+func wrapped(key string, args ...any) *testCall {
+	return newCall(key, append([]any{"EVAL", "return {redis.call(unpack(ARGV))}", 0}, args...)...)
+}
+
 func fcall(function, key string) *testCall { return newCall(key, "FCALL", function, 1, key) }
 func incr(key string) *testCall            { return fcall("incr", key) }
 
 func (c *testCall) Key() string { return c.key }
 
-func (c *testCall) Args(now int64) []any {
+func (c *testCall) Args(now int64, _ *Watermark) []any {
 	c.onArgs(now)
 	return c.args
 }
 
-func (c *testCall) Done(reply string, err error) {
-	c.reply = reply
+func (c *testCall) Done(reply []string, err error) {
+	c.reply = strings.Join(reply, " ")
 	c.onDone()
 	c.done <- err
 }

@@ -106,28 +106,38 @@ func (m *master) sendAll(batch []Call) {
 	ctx := m.client.ctx
 	for len(batch) > 0 {
 		for sent := 0; sent < len(batch) && ctx.Err() == nil; {
-			sent += m.send(ctx, batch[sent:])
+			sent += m.send(ctx, batch[sent:], true)
 		}
 		batch = m.take(batch)
 	}
 }
 
+// refusal returns why the master takes no calls, or nil.
+func (m *master) refusal(s *status) error {
+	if s.err == nil && s.watermark == nil && m.client.opts.Touch != nil {
+		return errNoWatermark
+	}
+	return s.err
+}
+
 // send completes as many calls as fit into one pipeline and returns their number.
-func (m *master) send(ctx context.Context, calls []Call) int {
+func (m *master) send(ctx context.Context, calls []Call, awaitsReplicas bool) int {
+	c := m.client
 	status := m.status.Load()
-	if status.err != nil {
+	if err := m.refusal(status); err != nil {
 		for _, call := range calls {
-			call.Done("", status.err)
+			call.Done(nil, err)
 		}
 		return len(calls)
 	}
 
+	losses := c.lostWrites.Load()
 	pipe := m.rdb.Pipeline()
 	now := status.now()
 	size := 0
 	for _, call := range calls[:min(len(calls), maxPipelineCalls)] {
-		args := call.Args(now)
-		_ = pipe.Process(ctx, redis.NewStringCmd(ctx, args...)) // only appends
+		args := call.Args(now, status.watermark)
+		_ = pipe.Process(ctx, redis.NewStringSliceCmd(ctx, args...)) // only appends
 		size += payloadSize(args)
 		if size >= maxPipelineBytes {
 			break
@@ -135,30 +145,35 @@ func (m *master) send(ctx context.Context, calls []Call) int {
 	}
 	sent := pipe.Len()
 
-	var inc increment
-	if status.counter != nil {
-		inc = status.counter.add(ctx, pipe, 1)
+	replicas := 0
+	if awaitsReplicas {
+		replicas = status.awaitedReplicas
 	}
-	wait := addWait(ctx, pipe, status.awaitedReplicas, m.client.opts.callWait())
+	wait := addWait(ctx, pipe, replicas, c.opts.callWait())
 	cmds, _ := pipe.Exec(ctx) // each command has its own error
 
-	confirmed := int(wait.Val()) >= status.awaitedReplicas
-	if status.counter != nil {
-		inc.unconfirmed = !confirmed
-		m.client.checkIncrement(inc)
+	if awaitsReplicas { // the others are no senders of the queue
+		m.delivering.Add(1)
+		defer m.delivering.Add(-1)
 	}
+	c.deliveryMu.RLock()
+	defer c.deliveryMu.RUnlock()
 
-	m.delivering.Add(1)
-	defer m.delivering.Add(-1)
+	var doubt error // why a successful reply does not count
+	if int(wait.Val()) < replicas {
+		doubt = errUnconfirmed
+	} else if c.lostWrites.Load() != losses {
+		doubt = errOvertaken
+	}
 	for i, cmd := range cmds[:sent] {
-		reply, err := cmd.(*redis.StringCmd).Result()
-		if err == nil && !confirmed {
-			reply = ""
-			err = errUnconfirmed
+		reply, err := cmd.(*redis.StringSliceCmd).Result()
+		if err == nil && doubt != nil {
+			reply = nil
+			err = doubt
 		}
 		if err != nil {
 			notify(m.recheck)
-			notify(m.client.refresh)
+			notify(c.refresh)
 		}
 		calls[i].Done(reply, Classify(err))
 	}

@@ -40,12 +40,15 @@ type Options struct {
 	// returns nil, or a string that says why the master is unusable. It needs the flags no-writes and allow-oom.
 	Check []any
 
-	// CounterKeys yields keys that only this Client writes to. Each master uses the first one that it owns to
-	// detect lost writes, and to test that it accepts writes. Yield one key for each hash slot that calls can use.
-	CounterKeys iter.Seq[string]
-	// TouchFunction names a function of Library that adds 0 to a counter key. Health checks use that write to test the
-	// replicas. The function needs the flag allow-oom: a full Redis refuses a plain INCRBY, but still runs some calls.
-	TouchFunction string
+	// Watermarks yields keys that only this Client writes to. Each master uses the first ones that it owns to detect lost
+	// writes, and to test that it accepts writes. Yield one key for each hash slot that calls can use.
+	Watermarks iter.Seq[string]
+	// Touch returns a command that sets a watermark to a new stamp. If the watermark is below known, it does so only with
+	// acknowledgesLoss. It replies with the old value, the stamp, and the milliseconds for which calls are still refused.
+	// It must work on a full Redis, which still runs some calls. Watermarks needs it.
+	Touch func(key string, known int64, acknowledgesLoss bool) []any
+	// OnLoss is called when a watermark has gone back, before Redis accepts further calls. It must not block.
+	OnLoss func(Loss)
 
 	// OnMessage is called from one goroutine with the messages published on Channel. It must not
 	// block. Messages are lost while the subscription is down.

@@ -43,14 +43,14 @@ func addWait(ctx context.Context, pipe redis.Pipeliner, replicas int, timeout ti
 // longer awaited. Kafka's set of in-sync replicas works in the same way.
 //
 // following is the number of replicas according to INFO. checkReplicas returns how many count as in sync: the awaited
-// ones, or all of them if the Client does not use WAIT.
-func (m *master) checkReplicas(following int, counter *writeCounter) (inSync int) {
+// ones, or all of them if the Client does not use WAIT. isConfirmed says whether the awaited ones have all earlier writes.
+func (m *master) checkReplicas(following int, watermark *Watermark) (inSync int, isConfirmed bool) {
 	c := m.client
 	if c.opts.IgnoreReplicas {
-		return following
+		return following, true
 	}
 
-	confirmed, err := m.confirmWrite(following, counter)
+	confirmed, err := m.confirmWrite(following, watermark)
 	if c.sentinels != nil {
 		m.excuseSilence(c.sentinels.masterAddr())
 	}
@@ -60,13 +60,14 @@ func (m *master) checkReplicas(following int, counter *writeCounter) (inSync int
 		m.wasSilent = false
 	}
 
+	inSync = m.awaitedReplicas
 	if isMisconfiguration(Classify(err)) {
 		c.warnWait.Do(func() {
 			c.opts.Logger.Warn("Redis refuses WAIT, so a failover can lose grants; allow WAIT, or set --redis-ignore-replicas", "error", err)
 		})
-		return following
+		inSync = following
 	}
-	return m.awaitedReplicas
+	return inSync, confirmed >= m.awaitedReplicas
 }
 
 // graceIsOver reports whether calls may stop waiting for a replica. The grace is doubled while a Sentinel names another
@@ -102,16 +103,16 @@ func (m *master) excuseSilence(addr string) {
 }
 
 // confirmWrite makes a write, and returns how many of the master's replicas confirm it in time.
-func (m *master) confirmWrite(replicas int, counter *writeCounter) (confirmed int, err error) {
+func (m *master) confirmWrite(replicas int, watermark *Watermark) (confirmed int, err error) {
 	if replicas == 0 {
 		return 0, nil
 	}
 
-	// A master without a counter has no key to write to, and gets no calls. Count its replicas all the same, because
+	// A master without a watermark has no key to write to, and gets no calls. Count its replicas all the same, because
 	// a hash slot can move to that master at any time.
 	pipe := m.rdb.Pipeline()
-	if counter != nil {
-		pipe.FCall(m.ctx, m.client.opts.TouchFunction, []string{counter.key})
+	if watermark != nil {
+		m.addTouch(m.ctx, pipe, watermark, false)
 	}
 	wait := addWait(m.ctx, pipe, replicas, m.client.opts.checkWait())
 	_, err = pipe.Exec(m.ctx)

@@ -48,7 +48,7 @@ func TestCallNeedsEveryAwaitedReplica(t *testing.T) {
 	checkHealthUntil(t, m, 2)
 	send := func() error {
 		call := incr("n")
-		m.send(t.Context(), []Call{call})
+		m.send(t.Context(), []Call{call}, true)
 		return <-call.done
 	}
 	testutil.Await(t, send)
@@ -76,7 +76,8 @@ func TestReplicaGraceAfterSilence(t *testing.T) {
 					m.awaitedReplicas = 1
 					for i, gap := range gaps {
 						time.Sleep(gap)
-						awaited := m.checkReplicas(0, nil) == 1
+						inSync, _ := m.checkReplicas(0, nil)
+						awaited := inSync == 1
 						if want := i < len(gaps)-1; awaited != want {
 							t.Fatalf("outage %d, check %d: the replica is awaited: got %v, want %v", outage, i, awaited, want)
 						}
@@ -98,7 +99,7 @@ func TestMasterAtNewAddressGetsNoMoreGrace(t *testing.T) {
 		time.Sleep(replicaGrace)
 		hook.masterAddr.Store("new:6379")
 
-		if got := m.checkReplicas(0, nil); got != 0 {
+		if got, _ := m.checkReplicas(0, nil); got != 0 {
 			t.Errorf("awaited replicas after a failover: got %d, want 0", got)
 		}
 	})

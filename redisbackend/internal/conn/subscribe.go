@@ -28,10 +28,20 @@ func (c *Client) subscribe() {
 			}
 			warned = true
 			delay = forbiddenDelay
+		} else {
+			c.suspectRestart()
 		}
 		if !sleep(c.ctx, delay, nil) {
 			return
 		}
+	}
+}
+
+// suspectRestart starts the health checks at once. A Redis that has restarted waits only briefly for news of a loss.
+func (c *Client) suspectRestart() {
+	notify(c.refresh)
+	for _, m := range c.listMasters() {
+		notify(m.recheck)
 	}
 }
 

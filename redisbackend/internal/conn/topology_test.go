@@ -37,7 +37,7 @@ func awaitMaster(t *testing.T, c *Client, key string, s *redisd.Server) {
 	t.Helper()
 	id := s.Field("run_id")
 	testutil.Until(t, "calls go to "+s.Addr, func() bool {
-		info := newCall(key, "INFO")
+		info := wrapped(key, "INFO")
 		return run(c, info) == nil && serverInfo(info.reply).get("run_id") == id && run(c, incr(key)) == nil
 	})
 }
@@ -251,7 +251,7 @@ func TestHangingMasterDoesNotDelayOthers(t *testing.T) {
 	c := open(t, "redis-cluster://"+cluster.Addrs()[0])
 	do(t, owner(t, cluster, "a"), "CLIENT", "PAUSE", 3_600_000)
 	for range 2 * maxSenders {
-		other := newCall("b", "PING")
+		other := wrapped("b", "ECHO", "PONG")
 		c.Submit(incr("a"), other)
 		must(t, <-other.done)
 	}

@@ -10,6 +10,7 @@
 --   max_waiters            optional: do not wait if the queue is this long
 --   fresh                  optional: take over the holder's grant or position
 --   requeued               optional: the server is sending a waiter again, so the limits of the queue do not apply
+--   arrival                optional: the arrival that such a waiter had
 --   server_full            optional: the server has reached --max-waiters-all
 --
 -- A holder has at most one grant or one waiter, so a retry never takes more permits. In this file, earlier is the
@@ -102,6 +103,7 @@ local function acquire_again(grant, request)
 
   -- The server has sent the same request again.
   if grant.ticket == request.ticket then
+    Grants.write(grant) -- for the journal, because another server may have made the grant
     return 'grant', describe_again(grant, grant.origin == Record.REISSUED)
   end
 
@@ -280,7 +282,7 @@ local function wait(request, earlier)
     owner = request.owner,
     priority_ms = request.priority_ms or 0,
     cost = request.cost or 1,
-    arrival = earlier and earlier.arrival or Waiters.next_arrival(),
+    arrival = earlier and earlier.arrival or request.arrival or Waiters.next_arrival(),
   }
   local keeps_sort_key = earlier and not earlier.absent and earlier.priority_ms == waiter.priority_ms
   if keeps_sort_key then
@@ -300,6 +302,11 @@ local function wait(request, earlier)
   Servers.heartbeat()
   Waiters.enqueue(waiter)
   return 'queued', waiter.arrival
+end
+
+-- enqueue queues a requeued request whose holder has neither a grant nor a waiter, even if permits are free.
+function Acquire.enqueue(request)
+  wait(request, nil)
 end
 
 -- work returns the cost of a request if it is granted.

@@ -67,7 +67,7 @@ function Admin.create(request)
       return 'error', message
     end
   elseif not request.if_absent and not matches(request) then
-    return 'create_conflict', Sem.config()
+    return 'create_conflict', {capacity = Sem.capacity, implicit = Sem.implicit == 1, settings = Sem.copy(Sem.SETTINGS, {})}
   end
 
   -- With if_absent, the request may name another capacity than the clients'. No operator has chosen theirs then.
@@ -78,23 +78,6 @@ function Admin.create(request)
   end
   make_explicit(request.settings)
   Issuer.raise_tokens(request.min_token)
-  return 'null'
-end
-
--- recreate takes the fields of Sem.config. It restores a semaphore that Redis has lost. One that was deleted stays
--- deleted.
-function Admin.recreate(request)
-  local was_deleted = Sem.last_token > 0
-  if Sem.exists or was_deleted then
-    return 'null'
-  end
-  if not may_create(request) then
-    return 'deferred'
-  end
-  local message = Lifecycle.create(request)
-  if message then
-    return 'error', message
-  end
   return 'null'
 end
 

@@ -3,7 +3,6 @@ package script
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"math"
 	"strconv"
 	"time"
@@ -35,16 +34,28 @@ type Call struct {
 	// Admitted lets the call block Redis for about 15 ms. Otherwise, only ordinary requests are executed.
 	Admitted bool
 
+	// Watermark is the key of the server's watermark on the master that gets the call, and KnownStamp is the last stamp
+	// that the server has seen there. The call does nothing if Redis has lost that write; see gate.lua.
+	Watermark  string
+	KnownStamp int64
+	// Revision is that of the semaphore as the server remembers it, or 0. If Redis has lost it, the result is ErrLost.
+	Revision int64
+
 	Ops []*Op
 }
+
+// LostRevision is the Call.Revision of a semaphore that the server has yet to restore. No real revision reaches it.
+const LostRevision = 1 << 62
 
 // Caller describes a server that calls the library.
 type Caller struct {
 	// ID must differ from that of every other process, past or present.
-	ID      string
-	Library *Library
-	Layout  *Layout
-	Limits  semaphore.Limits
+	ID string
+	// Database is the number of the Redis database, which a function cannot find out.
+	Database int
+	Library  *Library
+	Layout   *Layout
+	Limits   semaphore.Limits
 	// ReplyTTL is how long Redis keeps the last reply, less up to a second. After that, a repeated call is executed again.
 	ReplyTTL time.Duration
 }
@@ -72,8 +83,14 @@ type Session struct {
 
 // NewSession returns the caller's session for a semaphore.
 func (c Caller) NewSession(name string) *Session {
+	s := c.newSession(name, "_call", c.Layout.keys(name, c.ID))
+	s.functionOOM = c.Library.Name + "_call_oom"
+	return s
+}
+
+// newSession returns a session for the library's function with that suffix.
+func (c Caller) newSession(name, suffix string, keys []string) *Session {
 	const arguments = 2
-	keys := c.Layout.keys(name, c.ID)
 	command := make([]any, 0, 3+len(keys)+arguments)
 	command = append(command, "FCALL", nil, len(keys)) // Command fills in the function
 	for _, key := range keys {
@@ -81,26 +98,39 @@ func (c Caller) NewSession(name string) *Session {
 	}
 	command = append(command, c.pack())
 	return &Session{
-		semaphore:   name,
-		function:    c.Library.Name + "_call",
-		functionOOM: c.Library.Name + "_call_oom",
-		command:     command,
-		runHolders:  map[string]bool{},
+		semaphore:  name,
+		function:   c.Library.Name + suffix,
+		command:    command,
+		runHolders: map[string]bool{},
 	}
+}
+
+// scope names the gate that the caller shares with the other servers of the same semaphores.
+func (c Caller) scope() string { return strconv.Itoa(c.Database) + ":" + c.Layout.prefix }
+
+// Touch returns the command with which a health check raises a watermark; see Gate.check in gate.lua.
+func (c Caller) Touch(watermark string, knownStamp int64, acknowledgesLoss bool) []any {
+	return []any{"FCALL", c.Library.Name + "_touch", 1, watermark, c.scope(), knownStamp, acknowledgesLoss}
 }
 
 // pack encodes Call.caller of call.lua.
 func (c Caller) pack() []byte {
-	return appendMap(nil, fields{
-		{"id", c.ID},
-		{"channel_prefix", c.Layout.Channel("")},
-		{"reply_ttl_ms", strconv.FormatInt(c.ReplyTTL.Milliseconds(), 10)}, // as text, because it only goes into a command
-		{"default_lease_ms", c.Limits.DefaultLease},
-		{"default_idle_ms", c.Limits.DefaultIdle},
-		{"max_waiters", c.Limits.MaxWaiters},
-		{"max_waiters_all", c.Limits.MaxWaitersAll},
-		{"max_semaphores", c.Limits.MaxSemaphores},
-	})
+	values := []any{
+		c.ID,
+		c.scope(),
+		c.Layout.Channel(""),
+		strconv.FormatInt(c.ReplyTTL.Milliseconds(), 10), // as text, because it only goes into a command
+		c.Limits.DefaultLease,
+		c.Limits.DefaultIdle,
+		c.Limits.MaxWaiters,
+		c.Limits.MaxWaitersAll,
+		c.Limits.MaxSemaphores,
+	}
+	b := msgp.AppendArrayHeader(nil, uint32(len(values)))
+	for _, value := range values {
+		b = appendValue(b, value)
+	}
+	return b
 }
 
 // Command returns the Redis command for a call. It is valid until Command is called again.
@@ -148,6 +178,9 @@ func (s *Session) appendHeader(b []byte, c *Call) []byte {
 	b = msgp.AppendInt64(b, c.TokenFloor)
 	b = msgp.AppendUint64(b, c.Acknowledged)
 	b = msgp.AppendBool(b, c.Admitted)
+	b = msgp.AppendString(b, c.Watermark)
+	b = msgp.AppendInt64(b, c.KnownStamp)
+	b = msgp.AppendInt64(b, c.Revision)
 	b = msgp.AppendString(b, s.semaphore)
 	b = msgp.AppendInt64(b, demand)
 	b = msgp.AppendBool(b, onlyAcquires)
@@ -158,7 +191,7 @@ func (s *Session) appendHeader(b []byte, c *Call) []byte {
 func appendColumns(b []byte, ops []*Op) []byte {
 	b = msgp.AppendArrayHeader(b, uint32(len(ops)))
 	for _, op := range ops {
-		b = msgp.AppendString(b, memberOf(op.Holder()))
+		b = msgp.AppendString(b, op.member())
 	}
 
 	b = msgp.AppendArrayHeader(b, uint32(len(ops)))
@@ -168,15 +201,30 @@ func appendColumns(b []byte, ops []*Op) []byte {
 	return b
 }
 
-// appendDetail appends the token that an operation presents. For an Acquire, it appends the ticket, label and
-// owner, packed like REQUESTER in record.lua. The library can then copy them into the grant's record as they are.
+// appendDetail appends the argument that differs most between operations of one kind. That is usually the token that the
+// operation presents.
 func appendDetail(b []byte, op *Op) []byte {
-	r, isAcquire := op.Request.(semaphore.Acquire)
-	if !isAcquire {
+	switch r := op.Request.(type) {
+	case semaphore.Acquire:
+		return appendRequester(b, op.Ticket, &r)
+	case Recall:
+		return msgp.AppendInt64(b, r.Cursor)
+	case RestoreState:
+		return msgp.AppendString(b, string(r.State))
+	case Sighting:
+		return appendSighting(b, r)
+	case PutBack:
+		return appendSighting(b, r.Sighting)
+	default:
 		return msgp.AppendInt64(b, op.token())
 	}
+}
+
+// appendRequester appends the ticket, label and owner, packed like REQUESTER in record.lua. The library can then copy them
+// into the grant's record as they are.
+func appendRequester(b []byte, ticket uint64, r *semaphore.Acquire) []byte {
 	packed := make([]byte, 0, 128)
-	packed = binary.LittleEndian.AppendUint64(packed, math.Float64bits(float64(op.Ticket)))
+	packed = binary.LittleEndian.AppendUint64(packed, math.Float64bits(float64(ticket)))
 	packed = binary.LittleEndian.AppendUint16(packed, uint16(len(r.Label)))
 	packed = append(packed, r.Label...)
 	packed = binary.LittleEndian.AppendUint16(packed, uint16(len(r.Owner)))
@@ -204,10 +252,10 @@ func (s *Session) appendRuns(b []byte, ops []*Op) []byte {
 // runLength returns how many of the first ops have the same request as ops[0], and distinct holders.
 func (s *Session) runLength(ops []*Op, request []byte) int {
 	clear(s.runHolders)
-	s.runHolders[ops[0].Holder()] = true
+	s.runHolders[ops[0].member()] = true
 
 	for length := 1; length < len(ops); length++ {
-		holder := ops[length].Holder()
+		holder := ops[length].member()
 		s.nextRequest = s.appendRequest(s.nextRequest[:0], ops[length])
 		if s.runHolders[holder] || !bytes.Equal(s.nextRequest, request) {
 			return length
@@ -250,14 +298,6 @@ func (s *Session) appendRequest(b []byte, op *Op) []byte {
 			{"min_token", r.MinToken},
 			{"if_absent", r.IfAbsent},
 		})
-	case Recreate:
-		return appendMap(b, fields{
-			{"op", "recreate"},
-			{"capacity", r.Capacity},
-			{"settings", r.Settings},
-			{"implicit", r.Implicit},
-			{"from_clients", r.FromClients},
-		})
 	case semaphore.Resize:
 		return appendMap(b, fields{
 			{"op", "resize"},
@@ -282,7 +322,7 @@ func (s *Session) appendRequest(b []byte, op *Op) []byte {
 	case nil:
 		return appendMap(b, fields{{"op", "skip"}})
 	default:
-		panic(fmt.Sprintf("script: unknown request type %T", op.Request))
+		return appendStep(b, op.Request)
 	}
 }
 
@@ -309,6 +349,7 @@ func (s *Session) appendAcquire(b []byte, op *Op, r *semaphore.Acquire) []byte {
 		{"max_waiters", &semaphore.OptionalInt{Set: r.MaxWaiters > 0, Value: r.MaxWaiters}},
 		{"fresh", r.NewToken && firstAttempt},
 		{"requeued", op.Requeued},
+		{"arrival", &semaphore.OptionalInt{Set: op.Arrival > 0, Value: int64(op.Arrival)}},
 		{"server_full", op.ServerFull},
 	})
 }

@@ -9,10 +9,13 @@ local Call = {
   deadline_at = 0,
   acknowledged = 0,
   admitted = false,
+  watermark = nil,
+  known_stamp = 0,
+  revision = 0,
 
   semaphore = nil, -- its name
 
-  -- caller has the ID and the limits of the server that sent the call. Caller.pack in call.go lists the fields.
+  -- caller has the ID and the limits of the server that sent the call. name_fields lists the fields.
   caller = nil,
 
   -- These three are hints that let the library skip reads.
@@ -26,7 +29,7 @@ local Call = {
 
   -- The arguments that differ within a run, by the operation's index in the batch.
   members = nil, -- the holder, under its name in Keys.holders
-  details = nil, -- for an acquire, its requester (see record.lua); otherwise the fencing token that it presents, or 0
+  details = nil, -- see appendDetail in call.go
 
   -- now is the time of the call. It does not advance while the call runs.
   now = 0,
@@ -63,20 +66,36 @@ function Call.unpack_map(packed)
   return map
 end
 
--- begin decodes the two arguments of a call, and reads the clock.
-function Call.begin(arguments, out_of_memory)
-  local token_floor
-  Call.number, Call.deadline_at, token_floor, Call.acknowledged, Call.admitted,
-    Call.semaphore, Call.demand, Call.only_acquires, Call.only_releases,
-    Call.runs, Call.members, Call.details = cmsgpack.unpack(arguments[2])
-  Call.caller = Call.unpack_map(arguments[1])
-  Call.out_of_memory = out_of_memory
+-- name_fields turns the list from Caller.pack into a map. Sending the names would cost every call 1 % more time.
+local function name_fields(caller)
+  caller.id, caller.scope, caller.channel_prefix, caller.reply_ttl_ms,
+    caller.default_lease_ms, caller.default_idle_ms,
+    caller.max_waiters, caller.max_waiters_all, caller.max_semaphores = unpack(caller)
+end
 
+-- read_clock sets Call.now and Call.now_us.
+function Call.read_clock()
   local time = redis.call('TIME')
   local now_us = time[1] * 1e6 + time[2]
   Call.now_us = now_us
   Call.now = (now_us - now_us % 1000) / 1000
-  Call.token_floor = now_us > token_floor and now_us or token_floor
+end
+
+-- begin decodes the two arguments of a call, and reads the clock.
+function Call.begin(arguments, out_of_memory)
+  local token_floor
+  Call.number, Call.deadline_at, token_floor, Call.acknowledged, Call.admitted,
+    Call.watermark, Call.known_stamp, Call.revision,
+    Call.semaphore, Call.demand, Call.only_acquires, Call.only_releases,
+    Call.runs, Call.members, Call.details = cmsgpack.unpack(arguments[2])
+  Call.caller = Call.unpack_map(arguments[1])
+  if not Call.caller.id then
+    name_fields(Call.caller)
+  end
+  Call.out_of_memory = out_of_memory
+
+  Call.read_clock()
+  Call.token_floor = Call.now_us > token_floor and Call.now_us or token_floor
 end
 
 -- since returns how long ago a time was. That is never negative, even if the clock has gone back.

@@ -317,6 +317,7 @@ func (f *fixture) dump() map[any]any {
 	for _, key := range f.raw("KEYS", "*").([]any) {
 		content[key] = f.raw("DUMP", key)
 	}
+	delete(content, ":writes:a") // every call raises its watermark
 	return content
 }
 
@@ -454,7 +455,7 @@ func TestTruncatedReplyIsAnError(t *testing.T) {
 	a.do(acquire("x"), acquire("y"), wait("z"), release("x"), semaphore.Inspect{}, semaphore.Holders{Count: 9})
 	stored := a.raw("GET", "k:reply:a").(string)
 	for length := 1; length < len(stored); length++ {
-		if _, err := ParseReply(stored[:length], a.call.Ops); err == nil {
+		if _, err := ParseReply([]string{stored[:length], "", ""}, a.call.Ops); err == nil {
 			t.Fatalf("the first %d of %d bytes were accepted", length, len(stored))
 		}
 	}

@@ -107,6 +107,13 @@ function Capacity.prepare(limit)
   return true
 end
 
+-- make_room_for lowers Sem.capacity to the CAPACITY of a grant that is about to be put back, if that is lower.
+function Capacity.make_room_for(requested)
+  if Sem.from_clients == 1 and requested > 0 and requested < Sem.capacity then
+    change(requested)
+  end
+end
+
 -- count records that count grants with this CAPACITY were added, or removed if count is negative. Call it before
 -- updating Sem.grant_count.
 function Capacity.count(requested, count)

@@ -21,6 +21,11 @@
 //	recovery    the time after the loss of a key in which nothing is granted or renewed; see recovery.lua
 //	admitted    a call that its server allows to do a lot of work; see work.lua
 //	defer       to leave an operation, and all after it, for a later call
+//	stamp       the time of a call in microseconds, made unique; it orders all calls on one master
+//	watermark   a key with the stamp of a server's last call; it goes back if Redis loses writes
+//	gate        what refuses all calls while the servers restore lost data; see gate.lua
+//	journal     the part of a reply that says what the call has stored; see journal.go
+//	restore     the merge of a server's memory into a Redis that has lost data; see restore.lua
 //
 // # Reading the Lua
 //
@@ -28,12 +33,12 @@
 // keys that it owns and their invariants. keys.lua says which module owns which key. A module uses only those that
 // come before it in this list:
 //
-//	basics      globals, util, keys, call, work, reply, errors, bucket
+//	basics      globals, util, keys, call, gate, work, reply, errors, bucket
 //	storage     sem, throttle, permits, capacity, slots, record, holders
 //	grants      grants, leases, issuer, repair, recovery
 //	the queue   waiters, servers, queue
 //	upkeep      lifecycle, housekeeping
-//	operations  acquire, holding, waiting, admin, inspect
+//	operations  acquire, holding, waiting, admin, inspect, restore
 //	entry       main, acl
 //
 // # Changing the Lua

@@ -125,6 +125,7 @@ function Grants.remove(grant)
     return
   end
 
+  Reply.add('ended', grant.token, grant.slot)
   Grants.add_to_totals(grant, -1)
   if grant.permits == 1 then
     Slots.free(grant.slot)

@@ -34,12 +34,15 @@ func newFixture(t testing.TB) *fixture {
 	return f
 }
 
-// withTestClock makes the library take the time from an extra last argument, in microseconds.
+// withTestClock makes the library take the time from an extra last argument, in microseconds. That time jumps, so a
+// silence does not close the gate.
 func withTestClock(source string) string {
 	return strings.NewReplacer(
 		"local LIBRARY =", "local test_clock\nlocal LIBRARY =",
 		"  Keys.bind(keys)\n", "  test_clock = arguments[#arguments]\n  Keys.bind(keys)\n",
+		"    Call.read_clock()\n", "    test_clock = arguments[#arguments]\n    Call.read_clock()\n",
 		"redis.call('TIME')", "{0, test_clock}",
+		"close(AFTER_SILENCE_MS)", "",
 	).Replace(source)
 }
 
@@ -102,7 +105,8 @@ type server struct {
 
 func (f *fixture) server(id string) *server {
 	caller := Caller{ID: id, Library: f.library, Layout: f.layout, Limits: f.limits, ReplyTTL: time.Hour}
-	return &server{fixture: f, caller: caller, session: caller.NewSession("k"), call: Call{Deadline: math.MaxInt64, Admitted: true}}
+	call := Call{Deadline: math.MaxInt64, Admitted: true, Watermark: ":writes:" + id}
+	return &server{fixture: f, caller: caller, session: caller.NewSession("k"), call: call}
 }
 
 // setup returns two servers and a semaphore.
@@ -113,12 +117,14 @@ func setup(t testing.TB, capacity int64) (a, b *server) {
 	return a, b
 }
 
-func (s *server) send(c Call) (*Reply, error) {
-	text, err := s.redis.Do(s.Context(), append(s.session.Command(&c), s.now.UnixMicro())...).Text()
+func (s *server) send(c Call) (*Reply, error) { return s.sendCommand(s.session.Command(&c), c.Ops) }
+
+func (s *server) sendCommand(command []any, ops []*Op) (*Reply, error) {
+	texts, err := s.redis.Do(s.Context(), append(command, s.now.UnixMicro())...).StringSlice()
 	if err != nil {
 		return nil, err
 	}
-	return ParseReply(text, c.Ops)
+	return ParseReply(texts, ops)
 }
 
 // nextCall returns the server's next call. A request can also be a complete *Op.

@@ -196,6 +196,7 @@ function Holders.store()
   if write_length > 0 then
     Keys.write_list('ZADD', Keys.holders, scores, write_length)
     Keys.write_list('HSET', Keys.grants, records, write_length)
+    Reply.add_records(records, write_length)
     write_length = 0
   end
 

@@ -28,9 +28,7 @@ local function audit_queue()
   if not Waiters.is_intact() then
     -- A server queues its waiters again when it finds that its record is gone.
     Waiters.clear()
-    for _, server in ipairs(Servers.all()) do
-      Servers.forget(server)
-    end
+    Servers.forget_all()
   end
 
   local servers_left = 0
@@ -80,9 +78,24 @@ function Housekeeping.expire_grants()
   Housekeeping.has_expired = true
 end
 
+-- refill gives Keys.permits the free permits that a restore has held back.
+local function refill()
+  local work = Permits.fill_work(Permits.missing())
+  if not Work.allows(work) then
+    Work.fall_behind()
+    return
+  end
+  Work.spend(work)
+  Permits.free = Permits.unheld()
+  Sem.needs_refill = 0
+end
+
 -- catch_up ends what is overdue, and continues the work that earlier calls have left.
 local function catch_up(audit_is_due)
   Work.start_phase(Work.FOR_UPKEEP)
+  if Sem.needs_refill == 1 then
+    refill()
+  end
   if audit_is_due then
     audit()
   end

@@ -28,13 +28,14 @@ local TYPES = {
   servers = 'hash',    -- servers.lua
   registry = 'zset',   -- lifecycle.lua; shared by all semaphores
   reply = 'string',    -- main.lua; one per server
+  restored = 'hash',   -- restore.lua; only a restore has this key
 }
 
 -- type_error returns an error message if a key has the wrong type. Redis's own message does not name the key.
 function Keys.type_error()
   for name, expected in pairs(TYPES) do
     local key = Keys[name]
-    local actual = redis.call('TYPE', key).ok
+    local actual = key and redis.call('TYPE', key).ok or 'none'
     if actual ~= 'none' and actual ~= expected then
       return 'WRONGTYPE key ' .. key .. ' is a ' .. actual .. ', not a ' .. expected
     end
@@ -61,7 +62,7 @@ function Keys.bind(keys)
   Keys.permits, Keys.reserved, Keys.meta, Keys.holders,
     Keys.grants, Keys.leases, Keys.slots, Keys.capacities,
     Keys.queue, Keys.absent, Keys.waiters, Keys.servers,
-    Keys.registry, Keys.reply = unpack(keys)
+    Keys.registry, Keys.reply, Keys.restored = unpack(keys)
   Keys.write = first_write
 end
 

@@ -52,11 +52,17 @@ func (l *Layout) Registries() []string { return l.registries }
 // ReconcilerLock returns the key that elects the server that runs the reconciler.
 func (l *Layout) ReconcilerLock() string { return l.prefix + ":reconciler" }
 
-// WriteCounters yields the keys in which a server may count its writes: one for each hash slot that has semaphores.
-func (l *Layout) WriteCounters(server string) iter.Seq[string] {
+// Watermarks yields the keys that a server may use as its watermark: one for each hash slot that has semaphores.
+//
+// A Redis Cluster is resharded in ranges of slots. So the order is scattered, or a server whose watermark is being
+// moved would switch to the key that is moved next.
+func (l *Layout) Watermarks(server string) iter.Seq[string] {
+	const stride = 6311 // odd, so that it reaches all slots
+	first := hashSlot(server)
 	return func(yield func(string) bool) {
-		for _, registry := range l.registries {
+		for i := range l.registries {
 			// The key keeps the registry's hash tag, and so its slot.
+			registry := l.registries[(first+i*stride)%len(l.registries)]
 			if !yield(strings.TrimSuffix(registry, "registry") + "writes:" + server) {
 				return
 			}
@@ -87,6 +93,9 @@ func (l *Layout) keys(name, server string) []string {
 		stem + "reply:" + server,
 	}
 }
+
+// restored returns the key that a restore has in addition to those of any call.
+func (l *Layout) restored(name string) string { return l.stem(name) + "restored" }
 
 // stem returns the common beginning of a semaphore's keys.
 func (l *Layout) stem(name string) string {

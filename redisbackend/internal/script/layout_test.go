@@ -24,14 +24,14 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-func TestEverySlotHasAWriteCounter(t *testing.T) {
+func TestEverySlotHasAWatermark(t *testing.T) {
 	l, _ := NewLayout("sem:", true)
 	slots := map[int]bool{}
-	for key := range l.WriteCounters("server") {
+	for key := range l.Watermarks("server") {
 		slots[hashSlot(key)] = true
 	}
 	if len(slots) != hashSlots {
-		t.Errorf("got counters in %d slots, want %d", len(slots), hashSlots)
+		t.Errorf("got watermarks in %d slots, want %d", len(slots), hashSlots)
 	}
 }
 

@@ -21,15 +21,18 @@ var sources embed.FS
 
 // modules lists the Lua files that return a table. Each can use those before it.
 const modules = `
-	util keys call work reply errors bucket
+	util keys call gate work reply errors bucket
 	sem throttle permits capacity slots record holders
 	grants leases issuer repair recovery
 	waiters servers queue
 	lifecycle housekeeping
-	acquire holding waiting admin inspect`
+	acquire holding waiting admin inspect restore`
 
 // entryPoints lists the Lua files that register functions with Redis.
 const entryPoints = "main acl"
+
+// limits is the format of the constants that the library shares with Go.
+const limits = "local Limits = {MAX_CAPACITY = %d, MAX_PERMITS = %d, HANG_UP_GRACE_MS = %d, RECALL_PAGE = %d, LOST_REVISION = %d}\n"
 
 // Library is the Redis function library. It is immutable.
 type Library struct {
@@ -41,8 +44,7 @@ type Library struct {
 
 // NewLibrary assembles the library.
 func NewLibrary() *Library {
-	code := fmt.Appendf(nil, "local Limits = {MAX_CAPACITY = %d, MAX_PERMITS = %d, HANG_UP_GRACE_MS = %d}\n",
-		MaxCapacity, MaxPermits, semaphore.HangUpGrace.Milliseconds())
+	code := fmt.Appendf(nil, limits, MaxCapacity, MaxPermits, semaphore.HangUpGrace.Milliseconds(), RecallPage, int64(LostRevision))
 
 	code = append(code, readSource("globals")...)
 
@@ -90,6 +92,3 @@ func (l *Library) CheckACL(layout *Layout) []any {
 func (l *Library) CheckTransaction(layout *Layout) []any {
 	return []any{"FCALL", l.Name + "_check_transaction", 0, layout.Permits("example")}
 }
-
-// TouchFunction returns the name of a function that adds 0 to its only key, even on a full Redis.
-func (l *Library) TouchFunction() string { return l.Name + "_touch" }

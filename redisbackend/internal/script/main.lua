@@ -26,7 +26,6 @@ local OPERATIONS = {
   revoke = Waiting.revoke,
 
   create = Admin.create,
-  recreate = Admin.recreate,
   resize = Admin.resize,
   pause = Admin.pause,
   delete = Admin.delete,
@@ -42,6 +41,22 @@ local OPERATIONS = {
 function OPERATIONS.skip()
   return 'null'
 end
+
+-- RESTORE_STEPS takes the place of OPERATIONS in a restore.
+local RESTORE_STEPS = {
+  state = Restore.state,
+  forgotten = Restore.forgotten,
+  sighting = Restore.sighting,
+  horizon = Restore.horizon,
+  sweep = Restore.sweep,
+  grant = Restore.grant,
+  acquire = Restore.waiter,
+  revoke = Restore.position,
+}
+
+-- The replies to a call that has done nothing. ParseReply in reply.go knows them.
+local LATE = {'late'}
+local LOST = {'lost'}
 
 -- CONGESTED_RETRY_MS is how long another server gets to fetch its full outbox, before the caller tries again.
 local CONGESTED_RETRY_MS = 5
@@ -66,7 +81,7 @@ local function load()
   Holders.prefetch(Call.members, Call.only_acquires)
 end
 
--- store writes the changes. It returns true if the call was plain: it has used neither a throttle nor a queue.
+-- store writes the changes. It returns the new state, and true if the call has used neither a throttle nor a queue.
 local function store()
   -- The call has read every key that is written here, except perhaps Keys.slots. So that one comes first.
   Keys.skip_type_check()
@@ -83,8 +98,7 @@ local function store()
     Servers.store()
     Throttle.store()
   end
-  Sem.store() -- last, because the others change its fields
-  return was_plain
+  return Sem.store(), was_plain -- last, because the others change its fields
 end
 
 -- pass_on_permits follows an operation, which may have ended the grant with the lowest CAPACITY, or have freed permits.
@@ -98,24 +112,13 @@ local function pass_on_permits()
 end
 
 -- run_operations executes operations until one is deferred. The server sends that one and the rest again.
-local function run_operations()
-  -- Defer all operations if check_holders in recovery.lua needs another call to decide whether Keys.holders is lost.
-  -- Until then, any operation could get a wrong answer.
-  if Recovery.is_suspected() and Work.behind then
-    return
-  end
-
-  if Sem.queued > 0 then
-    Work.start_phase(Work.FOR_UPKEEP)
-    Queue.serve()
-  end
-
+local function run_operations(operations)
   Work.start_phase(Work.FOR_OPERATIONS)
   local runs = Call.runs
   local index = 1
   for i = 1, #runs, 2 do
     local request = Call.unpack_map(runs[i + 1])
-    local operation = OPERATIONS[request.op]
+    local operation = operations[request.op]
     local last_index = index + runs[i] - 1
     request.last_index = last_index
 
@@ -219,9 +222,6 @@ end
 
 -- report_status adds what the caller needs to know besides its results. timer_ms is the result of Queue.set_timer.
 local function report_status(timer_ms)
-  if Sem.exists and Servers.caller() then
-    Reply.add('config', Sem.config()) -- in case Redis loses the semaphore
-  end
   if Sem.tokens_raised == 1 then
     Reply.add('tokens_raised', true)
   end
@@ -239,7 +239,7 @@ local function may_have_lost_waiters()
   return caller.last_call ~= Call.acknowledged
 end
 
--- execute runs a call for the first time, and returns its encoded reply.
+-- execute runs a call for the first time, and returns its reply.
 local function execute()
   -- A server with queued waiters sends the number of its last answered call in acknowledged. Other servers send 0.
   local caller_has_waiters = Call.acknowledged > 0
@@ -258,13 +258,21 @@ local function execute()
     Servers.heartbeat()
   end
 
+  -- check_holders in recovery.lua may need another call to decide whether Keys.holders is lost. Until then, any operation
+  -- could get a wrong answer.
+  local holders_are_unclear = Work.behind and Recovery.is_suspected()
+
   if resync then
     Reply.add('resync', true) -- run nothing, or a new acquire could overtake the waiters that are coming back
-  else
-    run_operations()
+  elseif not holders_are_unclear then
+    if Sem.queued > 0 then
+      Work.start_phase(Work.FOR_UPKEEP)
+      Queue.serve()
+    end
+    run_operations(OPERATIONS)
   end
   local timer_ms = Sem.queued > 0 and Queue.set_timer() or nil
-  local was_plain = store()
+  local state, was_plain = store()
   modules_are_blank = was_plain
 
   if Housekeeping.reclaimed > 0 then
@@ -273,36 +281,51 @@ local function execute()
   if Work.unfinished or not was_plain then
     report_status(timer_ms)
   end
-  return Reply.encode()
+  return Reply.finish(Sem.stored_state(), state)
 end
 
--- execute_once makes calls idempotent, like the client sessions of the Raft thesis (section 6.3). It returns the
--- reply, or an empty string for a call that is late and has done nothing.
-local function execute_once(arguments, out_of_memory)
-  Call.begin(arguments, out_of_memory)
+local function format_error()
+  return redis.error_reply('ERR ' .. Keys.meta .. ' has a format that this version of semserver cannot read')
+end
 
+-- replay answers a call with the results of its first attempt. The server has not seen the records of that attempt
+-- either, so it gets the current ones.
+local function replay(results, executed_at)
+  Reply.begin()
+  for _, members in ipairs({Call.members, Reply.waiters_in(results)}) do
+    for _, member in ipairs(members) do
+      local record = redis.call('HGET', Keys.grants, member)
+      if record then
+        Reply.add_records({member, record}, 2)
+      end
+    end
+  end
+  return Reply.finish('', Sem.stored_state(), results .. cmsgpack.pack(Call.since(executed_at)))
+end
+
+-- execute_once makes calls idempotent, like the client sessions of the Raft thesis (section 6.3). It returns the reply.
+local function execute_once()
   local last_number = 0
   local last_at = 0
-  local last_reply = redis.call('GET', Keys.reply)
-  if last_reply then
-    last_number, last_at = Reply.origin(last_reply)
-    if last_number == Call.number then
-      -- Store the reply again, so that the server's WAIT also covers the first attempt. WAIT covers only what precedes
-      -- its own connection's last write, and the first attempt may have used another connection. The pipeline's INCRBY
-      -- is not enough, because a Redis that is out of memory refuses that command.
-      redis.call('SET', Keys.reply, last_reply, 'KEEPTTL')
-      return last_reply .. cmsgpack.pack(Call.since(last_at))
-    end
+  local last_results = redis.call('GET', Keys.reply)
+  if last_results then
+    last_number, last_at = Reply.origin(last_results)
   end
 
   -- The call is late if a newer call of the same server has overtaken it, or if its deadline has passed.
-  if last_number > Call.number or Call.now > Call.deadline_at then
-    return ''
+  local is_repeat = last_number == Call.number
+  if not is_repeat and (last_number > Call.number or Call.now > Call.deadline_at) then
+    return LATE
   end
 
-  local format_is_known = Sem.load()
-  if not format_is_known then
-    return redis.error_reply('ERR ' .. Keys.meta .. ' has a format that this version of semserver cannot read')
+  if not Sem.load() then
+    return format_error()
+  end
+  if Sem.revision < Call.revision and Lifecycle.is_lost() then
+    return LOST
+  end
+  if is_repeat then
+    return replay(last_results, last_at) -- the call has written its watermark, so a WAIT also covers the first attempt
   end
 
   local reply = execute()
@@ -310,19 +333,64 @@ local function execute_once(arguments, out_of_memory)
   -- A new expiry doubles the cost of the SET, so only the first call in each second sets one.
   local second_began_at = Call.now - Call.now % 1000
   if last_at >= second_began_at and last_at <= Call.now then
-    Keys.write('SET', Keys.reply, reply, 'KEEPTTL')
+    Keys.write('SET', Keys.reply, reply[1], 'KEEPTTL')
   else
-    Keys.write('SET', Keys.reply, reply, 'PX', Call.caller.reply_ttl_ms)
+    Keys.write('SET', Keys.reply, reply[1], 'PX', Call.caller.reply_ttl_ms)
   end
   return reply
 end
 
-local function handle(keys, arguments, out_of_memory)
+-- restore runs the steps of a restore. They are idempotent, so it stores no reply.
+local function restore(arguments)
+  if Call.now > Call.deadline_at then
+    return LATE
+  end
+  if not Sem.load() then
+    return format_error()
+  end
+  load()
+  Restore.load(arguments)
+
+  Work.behind = true -- how many permits are free is not known yet, so no waiter is served
+  run_operations(RESTORE_STEPS)
+  if Restore.store() then
+    store()
+  end
+  return Reply.finish('', '')
+end
+
+-- recall reads the state, and one page of Keys.grants from the cursor in the only operation's detail. It answers the
+-- cursor of the next page, or 0. It changes nothing, or the servers would keep recalling each other's changes.
+local function recall()
+  if not Sem.load() then
+    return format_error()
+  end
+  if Sem.revision < Call.revision and Lifecycle.is_lost() then
+    return LOST
+  end
+
+  local cursor, records = unpack(redis.call('HSCAN', Keys.grants, Util.decimal(Call.details[1]), 'COUNT', Limits.RECALL_PAGE))
+  Reply.begin()
+  Reply.add('number', tonumber(cursor))
+  Reply.add_records(records, #records)
+  if Sem.recovery_ends_at > 0 then
+    Reply.add('unaccounted', true)
+  end
+  return Reply.finish(Sem.stored_state(), Sem.stored_state())
+end
+
+-- handle runs a call with one of the three functions above, if the gate admits it.
+local function handle(run, keys, arguments, out_of_memory)
   if not cmsgpack then
     copy_globals()
   end
   Keys.bind(keys)
-  local ok, result = pcall(execute_once, arguments, out_of_memory)
+  Call.begin(arguments, out_of_memory)
+  if not Gate.admit(run == restore) then
+    return redis.error_reply(Gate.CLOSED)
+  end
+
+  local ok, result = pcall(run, arguments)
   if ok then
     return result
   end
@@ -335,27 +403,33 @@ local function handle(keys, arguments, out_of_memory)
   error(result)
 end
 
+-- register adds a function. On a Redis Cluster, the server's watermark is in another hash slot than the semaphore.
+local function register(suffix, run, out_of_memory, extra_flag)
+  redis.register_function({
+    function_name = LIBRARY .. suffix,
+    flags = {'allow-cross-slot-keys', extra_flag},
+    callback = function(keys, arguments)
+      return handle(run, keys, arguments, out_of_memory)
+    end,
+  })
+end
+
 -- Redis refuses the first function when it is out of memory. The server then calls the second, which rejects the
 -- operations that need memory and executes the others.
-redis.register_function({
-  function_name = LIBRARY .. '_call',
-  callback = function(keys, arguments)
-    return handle(keys, arguments, false)
-  end,
-})
-redis.register_function({
-  function_name = LIBRARY .. '_call_oom',
-  flags = {'allow-oom'},
-  callback = function(keys, arguments)
-    return handle(keys, arguments, true)
-  end,
-})
+register('_call', execute_once, false)
+register('_call_oom', execute_once, true, 'allow-oom')
 
--- A health check calls this function on the server's write counter, and then waits until the replicas confirm the write.
+-- Holders depend on a restore, so it may exceed maxmemory.
+register('_restore', restore, false, 'allow-oom')
+register('_recall', recall, false, 'allow-oom')
+
+-- A health check calls this function for each of the server's watermarks. Caller.Touch in call.go has the arguments.
 redis.register_function({
   function_name = LIBRARY .. '_touch',
-  flags = {'allow-oom'},
-  callback = function(keys)
-    return redis.call('INCRBY', keys[1], '0')
+  flags = {'allow-cross-slot-keys', 'allow-oom'},
+  callback = function(keys, arguments)
+    copy_globals()
+    Call.read_clock()
+    return Gate.check(keys[1], arguments[1], tonumber(arguments[2]), arguments[3] == '1')
   end,
 })

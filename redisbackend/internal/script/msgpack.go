@@ -187,16 +187,20 @@ func (d *decoder) fail(err error) {
 	}
 }
 
+// number reads a Lua number, which is encoded as an integer if it has no fraction.
+func (d *decoder) number() float64 {
+	switch msgp.NextType(d.rest) {
+	case msgp.Float32Type, msgp.Float64Type:
+		return read(d, msgp.ReadFloat64Bytes)
+	default:
+		return float64(d.int())
+	}
+}
+
 // duration reads milliseconds, where -1 is Persist. Raw clients can write any score, so it accepts fractions and
 // caps the result.
 func (d *decoder) duration() time.Duration {
-	var ms float64
-	switch msgp.NextType(d.rest) {
-	case msgp.Float32Type, msgp.Float64Type:
-		ms = read(d, msgp.ReadFloat64Bytes)
-	default:
-		ms = float64(d.int())
-	}
+	ms := d.number()
 	if ms < 0 {
 		return semaphore.Persist
 	}
@@ -240,6 +244,8 @@ func (d *decoder) readValue(target any) {
 		*t = d.string()
 	case *int64:
 		*t = d.int()
+	case *float64:
+		*t = d.number()
 	case *uint64:
 		*t = uint64(d.int())
 	case *time.Duration:

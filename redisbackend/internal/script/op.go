@@ -8,13 +8,15 @@ import (
 
 // Op is one operation of a call.
 type Op struct {
-	// Request is a request of package semaphore that appendRequest encodes, or one of the types below. Nil does nothing.
+	// Request is a request of package semaphore that appendRequest encodes, one of the types below, or a step of a
+	// restore. Nil does nothing.
 	Request any
 
 	// The other fields apply to an Acquire.
 	Ticket     uint64        // unique among all servers, from 1 to 2^53
 	Waited     time.Duration // the part of its Wait that has passed
 	Requeued   bool          // it was queued before, so it creates nothing, and queue limits and FRESH no longer apply
+	Arrival    uint64        // of a requeued one; it returns to that position
 	ServerFull bool          // the server has reached Limits.MaxWaitersAll
 }
 
@@ -42,17 +44,6 @@ type Maintain struct{ Key string }
 // Semaphore returns the key.
 func (m Maintain) Semaphore() string { return m.Key }
 
-// Recreate creates a semaphore that Redis has lost. It does nothing if the semaphore exists or was deleted.
-type Recreate struct{ Config }
-
-// Config is the configuration of a semaphore.
-type Config struct {
-	Capacity    int64
-	Implicit    bool // created by an Acquire
-	FromClients bool // no operator has set the capacity
-	Settings    semaphore.Settings
-}
-
 // Holder returns the holder that the operation is about, or "".
 func (op *Op) Holder() string {
 	switch r := op.Request.(type) {
@@ -76,10 +67,26 @@ func (op *Op) Holder() string {
 	return ""
 }
 
+// member returns the member of the ZSET of holders that the operation is about, or "".
+func (op *Op) member() string {
+	switch r := op.Request.(type) {
+	case Sighting:
+		return r.member
+	case PutBack:
+		return r.member
+	}
+	return memberOf(op.Holder())
+}
+
 // TextBytes returns the length of the texts that the operation carries.
 func (op *Op) TextBytes() int {
-	if r, ok := op.Request.(semaphore.Acquire); ok {
+	switch r := op.Request.(type) {
+	case semaphore.Acquire:
 		return len(r.Holder) + len(r.Label) + len(r.Owner)
+	case Sighting:
+		return len(r.member) + len(r.packed)
+	case PutBack:
+		return len(r.member) + len(r.packed)
 	}
 	return len(op.Holder())
 }

@@ -30,7 +30,7 @@ func TestProbeFindsWhatIsDue(t *testing.T) {
 			due := func() bool {
 				a.advance(time.Minute)
 				state := a.redis.HGet(t.Context(), "k:meta", StateField).Val()
-				p := Probe{state, a.raw("LLEN", "k:permits").(int64), a.raw("ZCOUNT", "k:holders", a.now.UnixMilli(), "inf").(int64)}
+				p := Probe{State(state), a.raw("LLEN", "k:permits").(int64), a.raw("ZCOUNT", "k:holders", a.now.UnixMilli(), "inf").(int64)}
 				return a.raw("ZCARD", ":registry") == int64(1) && p.NeedsMaintenance(a.now)
 			}
 			tt.prepare(a)

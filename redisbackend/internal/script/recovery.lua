@@ -81,6 +81,8 @@ end
 -- continue works on the sweep until that is finished. From then on, it moves Sem.recovery_ends_at to the end of the
 -- last remaining lease, and ends the recovery if no lease remains.
 function Recovery.continue()
+  Reply.add('unaccounted', true) -- grants count as raw holders now, so the journal misses their ends
+
   local is_new = Sem.sweep_from > 0
   if is_new then
     Repair.sweep()

@@ -112,13 +112,6 @@ func TestLostSemaphoreReturnsAtTheLimitOfSemaphoresWithALowerCapacity(t *testing
 	a.wantPermits(2, 0)
 }
 
-func TestRecreateLeavesTheCapacityToClients(t *testing.T) {
-	a, _ := setup(t, 2)
-	a.raw("DEL", "k:meta", ":registry")
-	a.do(Recreate{Config{Capacity: 2, FromClients: true}})
-	a.equal(a.info().CapacitySource, semaphore.CapacityFromClients)
-}
-
 func TestLostHoldersAreNoticedAfterAShrink(t *testing.T) {
 	for _, capacity := range []int64{2, 0} {
 		a, _ := setup(t, 5)

@@ -3,6 +3,7 @@ package script
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tinylib/msgp/msgp"
@@ -12,6 +13,12 @@ import (
 
 // ErrLate means that a call arrived after its deadline or after a later call, and did nothing.
 var ErrLate = errors.New("the call reached Redis too late")
+
+// ErrLost means that a call did nothing, because Redis has not got the semaphore that the server remembers.
+var ErrLost = errors.New("the semaphore must be restored first")
+
+// UnknownFormat ends the error reply for a semaphore that a later version has written.
+const UnknownFormat = " has a format that this version of semserver cannot read"
 
 var errTooManyResults = errors.New("more results than operations")
 
@@ -34,15 +41,15 @@ type Reply struct {
 	RawClients bool
 	// Recovery is set if this call has found a key missing. It is semaphore.Info.Recovery.
 	Recovery time.Duration
-	// Config is set if the server has waiters.
-	Config *Config
+	// Journal is what the server has to remember of the call.
+	Journal Journal
 
 	Expired   []semaphore.Expiry // leases that expired in this call, without their Key
 	Reclaimed int64              // permits that they freed, unless a Reconcile has reported them
 }
 
 // Result is the result of the next operation or, if Event is set, the end of a wait. In addition to the values of
-// package semaphore, it can be Queued, Requeue or Deleted.
+// package semaphore, it can be Queued, Requeue, Deleted or Swept.
 type Result struct {
 	semaphore.Reply
 	Event  bool
@@ -58,23 +65,30 @@ type (
 	Deleted struct{}
 )
 
-// ParseReply decodes the reply to a call with the given operations. It returns ErrLate if the call did nothing.
-// reply.lua describes the format.
-func ParseReply(text string, ops []*Op) (*Reply, error) {
-	if text == "" {
+// ParseReply decodes the reply to a call with the given operations. It returns ErrLate or ErrLost if the call did
+// nothing. reply.lua describes the format.
+func ParseReply(texts []string, ops []*Op) (*Reply, error) {
+	switch {
+	case slices.Equal(texts, []string{"late"}):
 		return nil, ErrLate
+	case slices.Equal(texts, []string{"lost"}):
+		return nil, ErrLost
+	case len(texts) < fixedStrings:
+		return nil, fmt.Errorf("decode reply: %w", msgp.ErrShortBytes)
 	}
 
-	d := &decoder{rest: []byte(text)}
+	d := &decoder{rest: []byte(texts[0])}
 	r := &Reply{NextCall: -1}
-	d.skip() // the number of the call
-	d.skip() // its time
 	d.pairs(r, ops)
 	if len(d.rest) > 0 {
 		r.Age = d.duration()
+		r.Journal.Unaccounted = true
 	}
 	if d.err != nil {
 		return nil, fmt.Errorf("decode reply: %w", d.err)
+	}
+	if err := r.Journal.read(texts); err != nil {
+		return nil, fmt.Errorf("decode reply: %w", err)
 	}
 	return r, nil
 }
@@ -88,7 +102,9 @@ func (r *Reply) notes(d *decoder) fields {
 		{"next_call_ms", &r.NextCall},
 		{"raw_clients", &r.RawClients},
 		{"recovery_ms", &r.Recovery},
-		{"config", func() { r.Config = d.config() }},
+		{"ended", func() { r.Journal.Ended = append(r.Journal.Ended, d.end()) }},
+		{"all_ended", func() { d.allEnded(&r.Journal) }},
+		{"unaccounted", &r.Journal.Unaccounted},
 		{"expired", func() { r.Expired = append(r.Expired, d.expiry()) }},
 		{"reclaimed", &r.Reclaimed},
 	}
@@ -98,7 +114,12 @@ func (r *Reply) notes(d *decoder) fields {
 func (d *decoder) pairs(r *Reply, ops []*Op) {
 	notes := r.notes(d)
 	r.Results = make([]Result, 0, len(ops))
-	for unread := d.arrayHeader(); unread > 0 && d.err == nil; {
+	length := d.arrayHeader()
+	d.skip() // the number of the call
+	d.skip() // its time
+	r.Journal.Stamp = d.int()
+
+	for unread := length - 3; unread > 0 && d.err == nil; {
 		kind := d.name()
 		unread -= resultLength(kind)
 		note := notes.lookup(kind)
@@ -129,7 +150,7 @@ func (d *decoder) pairs(r *Reply, ops []*Op) {
 // resultLength returns how many elements of the list a result takes, including its kind.
 func resultLength(kind []byte) int {
 	switch string(kind) {
-	case "released", "lease", "no_permit":
+	case "released", "lease", "no_permit", "ended", "swept":
 		return 3
 	default:
 		return 2
@@ -171,6 +192,8 @@ func (d *decoder) result(kind []byte, op *Op) semaphore.Reply {
 	case "deleted":
 		d.skip()
 		r.Value = Deleted{}
+	case "swept":
+		r.Value = Swept{Permits: d.int(), Next: d.int()}
 	case "usage":
 		r.Value = d.usage()
 	case "info":
@@ -192,11 +215,7 @@ func (d *decoder) result(kind []byte, op *Op) semaphore.Reply {
 		r.Err = semaphore.ParseError(d.string())
 	case "create_conflict":
 		request, _ := op.Request.(semaphore.Create)
-		stored := d.config()
-		if stored.Implicit {
-			stored.Settings.Idle = request.Settings.Idle // only a default, so it cannot conflict
-		}
-		r.Err = request.Conflict(stored.Capacity, stored.Settings)
+		r.Err = d.conflict(request)
 	default:
 		d.fail(fmt.Errorf("unknown kind of result %q", kind))
 	}
@@ -291,15 +310,20 @@ func (d *decoder) grants(ops []*Op) []semaphore.Grant {
 	return grants
 }
 
-func (d *decoder) config() *Config {
-	c := new(Config)
+// conflict reads the configuration that a Create has found, and returns the error for the client.
+func (d *decoder) conflict(request semaphore.Create) error {
+	var capacity int64
+	var implicit bool
+	var settings semaphore.Settings
 	d.readMap(fields{
-		{"capacity", &c.Capacity},
-		{"implicit", &c.Implicit},
-		{"from_clients", &c.FromClients},
-		{"settings", func() { d.readMap(settingFields(&c.Settings)) }},
+		{"capacity", &capacity},
+		{"implicit", &implicit},
+		{"settings", func() { d.readMap(settingFields(&settings)) }},
 	})
-	return c
+	if implicit {
+		settings.Idle = request.Settings.Idle // only a default, so it cannot conflict
+	}
+	return request.Conflict(capacity, settings)
 }
 
 func (d *decoder) usage() semaphore.Usage {

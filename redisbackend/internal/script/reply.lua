@@ -1,8 +1,9 @@
 -- reply.lua collects the reply to the current call. reply.go decodes it.
 --
--- The reply is a sequence of MessagePack values: the number of the call, its time, and a flat list of pairs. A pair is a
--- kind, and then its value. Each executed operation adds one pair. An event adds two: the waiter, and then the outcome
--- of its wait. For example, a release that passes the permit to one of the caller's waiters adds:
+-- The reply is an array of strings. The first one has the results, as a flat MessagePack list: the number of the
+-- call, its time, its stamp, and then pairs. A pair is a kind, and then its value. Each executed operation adds
+-- one pair. An event adds two: the waiter, and then the outcome of its wait. For example, a release that passes the permit
+-- to one of the caller's waiters adds:
 --
 --   'number', 1,
 --   'event', {member = 'worker-2', ticket = 17},
@@ -10,22 +11,40 @@
 --
 -- Other kinds are about the call as a whole, such as 'next_call_ms'. Reply.notes in reply.go lists them.
 --
--- A call that is repeated gets the same reply, followed by its age in milliseconds.
+-- The other strings are for the server's memory; see journal.go. They are the semaphore's state before and after the call,
+-- and then each member whose record the call has written, followed by that record. Packing them with the results would
+-- cost Redis 6 % more time, because Lua hashes every byte of a new string.
+--
+-- A call that is repeated gets the same results, followed by their age in milliseconds.
 
 local Reply = {}
 
 local list
 local length
 
+-- All calls share strings, because a new table is slow.
+local FIXED_STRINGS = 3
+local strings = {'', '', ''}
+local string_count = FIXED_STRINGS
+
+local function drop_records()
+  for i = string_count, FIXED_STRINGS + 1, -1 do
+    strings[i] = nil
+  end
+  string_count = FIXED_STRINGS
+end
+
 function Reply.begin()
-  list = {nil, nil} -- with room for one pair, because growing a table is slow
-  length = 0
+  list = {Call.number, Call.now, Gate.stamp, nil, nil, nil, nil, nil, nil} -- with room for a release, because growing is slow
+  length = 3
+  if string_count > FIXED_STRINGS then
+    drop_records()
+  end
 end
 
 -- add appends a pair. A missing value is sent as false.
 --
--- Only the kinds 'released', 'lease' and 'no_permit' use second_value. A table for the two values would cost Redis 8 %
--- more time.
+-- A few kinds have a second_value; see resultLength in reply.go. A table for the two values would cost Redis 8 % more time.
 function Reply.add(kind, value, second_value)
   list[length + 1] = kind
   list[length + 2] = value or false
@@ -55,13 +74,49 @@ function Reply.add_expiry(grant, deleted)
   })
 end
 
-function Reply.encode()
-  return cmsgpack.pack(Call.number, Call.now, list)
+-- add_records appends the first count elements of a list in which each member of Keys.grants is followed by its record.
+function Reply.add_records(records, count)
+  local into = strings
+  local offset = string_count
+  for i = 1, count do
+    into[offset + i] = records[i]
+  end
+  string_count = offset + count
 end
 
--- origin returns the number and the time of the call that an encoded reply belongs to.
-function Reply.origin(reply)
-  local _, number, executed_at = cmsgpack.unpack_limit(reply, 2)
+-- add_deletion reports that all grants have ended, including those that the reply has records of.
+function Reply.add_deletion()
+  Reply.add('all_ended', true)
+  drop_records()
+end
+
+-- finish returns the reply. results is only given if they come from an earlier attempt.
+function Reply.finish(before, after, results)
+  strings[1] = results or cmsgpack.pack(list)
+  strings[2] = before
+  strings[3] = after
+  return strings
+end
+
+-- waiters_in returns the members whose waits have ended in encoded results.
+function Reply.waiters_in(results)
+  local earlier = cmsgpack.unpack(results)
+  local members = {}
+  for i, value in ipairs(earlier) do
+    if value == 'event' and type(earlier[i + 1]) == 'table' then
+      table.insert(members, earlier[i + 1].member)
+    end
+  end
+  return members
+end
+
+-- LONG_HEADERS has the lengths of MessagePack's array 16 and array 32, by their first byte.
+local LONG_HEADERS = {[0xdc] = 3, [0xdd] = 5}
+
+-- origin returns the number and the time of the call that encoded results belong to.
+function Reply.origin(results)
+  local header_bytes = LONG_HEADERS[string.byte(results)] or 1
+  local _, number, executed_at = cmsgpack.unpack_limit(results, 2, header_bytes)
   return number, executed_at
 end
 

@@ -101,6 +101,9 @@ local TRANSIENT = {
   'sweep_checked',       -- how far that search is within its page
   'recovery_ends_at',
 
+  -- restore.lua
+  'needs_refill',        -- 1 while Keys.permits lacks the free permits
+
   -- waiters.lua, queue.lua and housekeeping.lua
   'queued',              -- members of Keys.queue
   'absent',              -- members of Keys.absent
@@ -136,8 +139,14 @@ Sem.TOMBSTONE_TTL_MS = 3600 * 1000
 -- new dense field.
 local STATE_FIELD = 'state:1'
 
--- STATE packs exists, the dense fields, and the map of the sparse ones. probe.go reads it too.
+-- STATE packs exists, the dense fields, and the map of the sparse ones. state.go reads it too.
 local STATE = '<BdddddddddddddHc0'
+local DENSE = {
+  'exists',
+  'capacity', 'revision', 'last_used_at', 'last_audit_at', 'last_token',
+  'grant_count', 'granted_permits', 'next_slot', 'slot_gaps',
+  'grants_immediate', 'releases', 'renewals', 'held_ms_total',
+}
 local BLANK_STATE_BYTES = 1 + 13 * 8 + 2 -- all of them 0
 
 local sparse = {}   -- the fields of values that are not 0
@@ -226,8 +235,26 @@ function Sem.is_stored()
   return stored ~= false
 end
 
--- make_tombstone keeps only the tokens and the revision. It raises last_token to at least 1, because
--- Admin.recreate takes 0 to mean that the semaphore was lost rather than deleted.
+-- stored_state returns the state as the call has found it, or ''.
+function Sem.stored_state()
+  return stored or ''
+end
+
+-- unpack returns the fields of another state as a table. It leaves Sem as it is.
+function Sem.unpack(state)
+  local dense = {struct.unpack(STATE, state)}
+  local fields = cmsgpack.unpack(dense[#DENSE + 1]) or {}
+  for name in pairs(values) do
+    fields[name] = fields[name] or 0
+  end
+  for i, name in ipairs(DENSE) do
+    fields[name] = dense[i]
+  end
+  fields.exists = fields.exists == 1
+  return fields
+end
+
+-- make_tombstone keeps only the tokens and the revision. In format 1, the last_token of a tombstone is at least 1.
 function Sem.make_tombstone()
   local last_token = math.max(Sem.last_token, 1)
   local tokens_raised = Sem.tokens_raised
@@ -247,16 +274,6 @@ function Sem.copy(names, into)
     end
   end
   return into
-end
-
--- config returns all that is needed to create the semaphore again.
-function Sem.config()
-  return {
-    capacity = Sem.capacity,
-    implicit = Sem.implicit == 1,
-    from_clients = Sem.from_clients == 1,
-    settings = Sem.copy(Sem.SETTINGS, {}),
-  }
 end
 
 -- operator_capacity returns the capacity if an operator has set it, and otherwise nil.
@@ -290,10 +307,11 @@ local function store_with_settings(state)
   Keys.write('HSET', Keys.meta, unpack(fields))
 end
 
+-- store writes the state, and returns it.
 function Sem.store()
   local state = encode()
   if state == (stored or blank_state()) then
-    return
+    return state
   end
 
   -- A create, and every change of a setting, gets a new revision.
@@ -304,6 +322,7 @@ function Sem.store()
   else
     Keys.write('HSET', Keys.meta, STATE_FIELD, state)
   end
+  return state
 end
 
 return Sem

@@ -122,6 +122,21 @@ function Servers.forget(server)
   cache[server.id] = false
 end
 
+function Servers.forget_all()
+  for _, server in ipairs(Servers.all()) do
+    Servers.forget(server)
+  end
+end
+
+-- request_resync makes a server queue its waiters again, as if Redis had lost its last call.
+function Servers.request_resync(id)
+  local server = Servers.get(id)
+  if server then
+    server.last_call = 0
+    server.changed = true
+  end
+end
+
 -- heartbeat records that the caller is alive and has waiters. Its outbox must have been delivered.
 function Servers.heartbeat()
   local id = Call.caller.id
@@ -201,8 +216,8 @@ function Servers.can_notify(waiter)
   return false
 end
 
--- deliver adds an event to the reply.
-local function deliver(member, ticket, kind, detail)
+-- deliver adds an event to the reply. is_from_outbox says that an earlier call has ended the wait.
+local function deliver(member, ticket, kind, detail, is_from_outbox)
   if kind == 'no_permit' then
     Reply.add_event(member, ticket, kind, Throttle.delay_ms(), detail)
     return
@@ -218,8 +233,9 @@ local function deliver(member, ticket, kind, detail)
     Reply.add_event(member, ticket, 'requeue')
     return
   end
-  if grant.granted_at < Call.now then
-    Leases.restart(grant, grant.lease_ms) -- the time in the outbox does not count
+  if is_from_outbox then
+    -- The time in the outbox does not count. The write also puts the grant into the journal of the server that delivers it.
+    Leases.restart(grant, grant.lease_ms)
   end
   Reply.add_event(member, ticket, 'grant', Grants.describe(grant))
 end
@@ -231,7 +247,7 @@ function Servers.deliver_outbox()
     return
   end
   for _, event in ipairs(events(caller)) do
-    deliver(event.member, event.ticket, event.kind, event.detail)
+    deliver(event.member, event.ticket, event.kind, event.detail, true)
   end
   caller.last_call = Call.number
   caller.outbox = {}

@@ -104,7 +104,8 @@ function Slots.free_all()
 end
 
 function Slots.store()
-  if Sem.granted_permits == 0 and Sem.next_slot > 0 then
+  -- During a restore, the gaps may be the first steps of Slots.extend.
+  if Sem.granted_permits == 0 and Sem.next_slot > 0 and Sem.needs_refill == 0 then
     Slots.free_all()
   end
   if gaps_taken == 0 and freed_count == 0 then
@@ -122,6 +123,56 @@ function Slots.store()
   end
   Sem.slot_gaps = Sem.slot_gaps - gaps_taken + Keys.write_list('ZADD', Keys.slots, new_gaps)
   Slots.reset()
+end
+
+-- are_next reports whether an ascending list has exactly the slots from Sem.next_slot on.
+local function are_next(slots)
+  return slots[1] == Sem.next_slot and slots[#slots] == Sem.next_slot + #slots - 1
+end
+
+-- extend prepares Slots.claim, by turning all slots up to the highest of a list into gaps. It returns false if the work
+-- limit has allowed only a part of that.
+function Slots.extend(slots)
+  local first = Sem.next_slot
+  local highest = slots[#slots]
+  if highest < first or are_next(slots) then
+    return true
+  end
+
+  local last = math.min(highest, first + Work.page_size(Work.GLANCE) - 1)
+  Work.spend(Work.GLANCE * (last - first + 1))
+  for slot = first, last do
+    freed_count = freed_count + 1
+    freed[freed_count] = -slot
+  end
+  freed_is_sorted = false
+  Sem.next_slot = last + 1
+  return last == highest
+end
+
+-- claim takes the slots of an ascending list, or returns false if one of them is in use.
+function Slots.claim(slots)
+  Slots.store()
+  if are_next(slots) then
+    Sem.next_slot = Sem.next_slot + #slots
+    return true
+  end
+
+  -- The list can reach beyond Sem.next_slot if Slots.free has lowered that since Slots.extend.
+  local wanted = {}
+  for _, slot in ipairs(slots) do
+    if slot < Sem.next_slot then
+      table.insert(wanted, Util.decimal(slot))
+    end
+  end
+  for _, is_gap in ipairs(redis.call('ZMSCORE', Keys.slots, unpack(wanted))) do
+    if not is_gap then
+      return false
+    end
+  end
+  Sem.slot_gaps = Sem.slot_gaps - Keys.write_list('ZREM', Keys.slots, wanted)
+  Sem.next_slot = math.max(Sem.next_slot, slots[#slots] + 1)
+  return true
 end
 
 -- fencing_rows returns the highest slot in use plus one, for the field of that name in SEM.INFO. That is less than

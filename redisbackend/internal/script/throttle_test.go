@@ -283,17 +283,6 @@ func TestFailedCallLeavesNoThrottleToTheNextSemaphore(t *testing.T) {
 	a.equal(a.info().BudgetAvailable, int64(0))
 }
 
-func TestLostSemaphoreIsRecreatedWithItsBuckets(t *testing.T) {
-	a, _ := setup(t, 0)
-	settings := semaphore.Settings{Rate: semaphore.NewRate(5, time.Second, 2), Budget: semaphore.NewBudget(900, time.Hour, 0)}
-	a.do(semaphore.Resize{Capacity: semaphore.SomeInt(0), Settings: settings}, wait("x"))
-	config := *a.reply.Config
-	a.raw("FLUSHALL")
-	a.do()
-	a.do(Recreate{config})
-	a.equal(a.info().Settings, settings)
-}
-
 func TestRawClientsBypassTheThrottle(t *testing.T) {
 	a, _ := setup(t, 2)
 	a.do(withBudget(2, semaphore.NewBudget(100, time.Hour, 100)), semaphore.Pause{Duration: time.Hour})

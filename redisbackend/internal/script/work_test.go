@@ -31,8 +31,8 @@ local function size(value)
 end
 local function metered_call(command, ...)
   local reply = redis.call(command, ...)
-  if command == 'GET' then
-    work = 0 -- the first command of a call
+  if command == 'GET' or (command == 'HGET' and select(2, ...) == 'header') then
+    work = 0 -- near the start of a call, or of a restore
   end
   work = work + select('#', ...) / (command == 'RPUSH' and 4 or 1) + size(reply)
   most_work = math.max(most_work, work)
@@ -121,6 +121,18 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		a.complete(semaphore.Reconcile{})
 		a.wantPermits(a.info().Capacity, 0)
 	}
+	flushAndRestore := func(a, _ *server) {
+		inUse := a.info().InUse
+		steps := a.recall()
+		a.raw("FLUSHDB")
+		a.restore(steps)
+		a.equal(a.complete(semaphore.Inspect{})[0].Value.(*semaphore.Info).InUse, inUse)
+	}
+	restoreDeletion := func(a, _ *server) {
+		a.advance(time.Second)
+		a.restore([]any{Forgotten{Stamp: a.now.UnixMicro()}})
+		a.want("NOSEM", semaphore.Inspect{})
+	}
 
 	for _, tt := range []struct {
 		name           string
@@ -145,6 +157,9 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		{"lost holders of large grants", takeAllInOnePage, loseHolders},
 		{"lost holders that have expired", takeAll, loseExpiredHolders},
 		{"lost large holders that have expired", takeAllInOnePage, loseExpiredHolders},
+		{"restore", takeAll, flushAndRestore},
+		{"restore of large grants", takeAllInLargeGrants, flushAndRestore},
+		{"restore of a deletion", takeAll, restoreDeletion},
 		{"leases expire together", takeAll, expire},
 		{"large leases expire together", takeAllInLargeGrants, expire},
 		{"listings", takeAll, func(a, _ *server) {
@@ -270,7 +285,6 @@ func TestLargeRequestWaitsForAdmission(t *testing.T) {
 	a.raw("FLUSHALL")
 	wantDeferred(semaphore.Create{Capacity: MaxCapacity})
 	wantDeferred(semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: MaxCapacity})
-	wantDeferred(Recreate{Config{Capacity: MaxCapacity}})
 	wantDeferred(semaphore.Reconcile{Adopt: true, Capacity: MaxCapacity})
 	a.want("x@0 30000 1", semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: 100}, semaphore.Renew{Holder: "x"}, release("x"))
 	wantDeferred(withCapacity("x", MaxCapacity))

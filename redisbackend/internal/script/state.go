@@ -1,0 +1,101 @@
+package script
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+// StateField is the field of the Hash [Layout.Meta] that has the State.
+const StateField = "state:1"
+
+// State is the packed settings, totals and counters of a semaphore; see STATE in sem.lua. It is empty if Redis has
+// neither the semaphore nor its tombstone.
+type State string
+
+// The positions in a State.
+const (
+	existsOffset     = 0
+	capacityOffset   = 1
+	revisionOffset   = 1 + 1*8
+	lastUsedAtOffset = 1 + 2*8
+	lastTokenOffset  = 1 + 4*8
+	grantCountOffset = 1 + 5*8
+	sparseOffset     = 1 + 13*8 + 2
+)
+
+// Exists reports whether this is the state of a semaphore, as opposed to a tombstone or nothing.
+func (s State) Exists() bool { return len(s) >= sparseOffset && s[existsOffset] == 1 }
+
+// Revision returns the revision, which a tombstone keeps.
+func (s State) Revision() int64 { return s.dense(revisionOffset) }
+
+// LastToken returns a fencing token that no grant so far exceeds.
+func (s State) LastToken() int64 { return s.dense(lastTokenOffset) }
+
+// Grants returns the number of grants, including those in quarantine.
+func (s State) Grants() int { return int(s.dense(grantCountOffset)) }
+
+// IsDisposable reports whether nothing is lost if the semaphore vanishes at a time, given in Unix microseconds. That is
+// so if it is deleted, or if the next acquire would create one just like it.
+func (s State) IsDisposable(now int64) bool {
+	if !s.Exists() {
+		return true
+	}
+	if s.Grants() > 0 {
+		return false
+	}
+
+	var implicit, idle, recoveryEndsAt, pausedUntil, refilledAt float64
+	var rate, budget bucket
+	s.readSparse(fields{
+		{"implicit", &implicit},
+		{"idle_ms", &idle},
+		{"recovery_ends_at", &recoveryEndsAt},
+		{"paused_until_us", &pausedUntil},
+		{"refilled_us", &refilledAt},
+		{"rate", &rate.amount},
+		{"rate_period_ms", &rate.periodMillis},
+		{"rate_burst", &rate.burst},
+		{"rate_level", &rate.level},
+		{"budget", &budget.amount},
+		{"budget_period_ms", &budget.periodMillis},
+		{"budget_burst", &budget.burst},
+		{"budget_level", &budget.level},
+	})
+	if implicit == 0 || idle == 0 || recoveryEndsAt > 0 {
+		return false
+	}
+	atRestFrom := max(pausedUntil, refilledAt+rate.microsUntilFull(), refilledAt+budget.microsUntilFull())
+	return float64(now) >= atRestFrom
+}
+
+// bucket is a rate or a budget as sem.lua stores it.
+type bucket struct{ amount, periodMillis, burst, level float64 }
+
+// microsUntilFull returns an upper bound. bucket.lua adds a slack of at most 1 % to the period.
+func (b bucket) microsUntilFull() float64 {
+	if b.amount == 0 {
+		return 0
+	}
+	return (b.burst - b.level) / b.amount * b.periodMillis * 1010
+}
+
+// dense returns a dense field, or 0 if the state is empty or damaged.
+func (s State) dense(offset int) int64 {
+	if len(s) < sparseOffset {
+		return 0
+	}
+	return readDouble(string(s), offset)
+}
+
+// readSparse reads sparse fields of a semaphore that exists. If their map is empty or damaged, the targets stay 0.
+func (s State) readSparse(targets fields) {
+	d := &decoder{rest: []byte(s[sparseOffset:]), skipUnknown: true}
+	d.readMap(targets)
+}
+
+// readDouble reads an integer that Lua's struct library has packed as '<d'.
+func readDouble(packed string, offset int) int64 {
+	bits := binary.LittleEndian.Uint64([]byte(packed[offset : offset+8]))
+	return int64(math.Float64frombits(bits))
+}
