@@ -84,6 +84,19 @@ func TestRestoresMergeInAnyOrder(t *testing.T) {
 	}
 }
 
+// A server can remember two grants of a holder, if another server has released the first.
+func TestRestoreMovesAHolderToItsLaterSlot(t *testing.T) {
+	a, _ := setup(t, 3)
+	a.want("x@0", acquire("x"))
+	first := a.recall()
+	a.want("1 y@0 x@1 1", release("x"), acquire("y"), acquire("x"), release("y"))
+	second := a.recall()
+	a.raw("FLUSHDB")
+
+	a.restore([]any{second[0], first[len(first)-1], second[len(second)-1]})
+	a.want("x@1 y@0 z@2", acquire("x"), acquire("y"), acquire("z"))
+}
+
 func TestRestoreKeepsRawClientsAwayUntilTheNextCall(t *testing.T) {
 	a, _ := setup(t, 3)
 	a.want("x@0", acquire("x"))

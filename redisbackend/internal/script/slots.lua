@@ -130,6 +130,16 @@ local function are_next(slots)
   return slots[1] == Sem.next_slot and slots[#slots] == Sem.next_slot + #slots - 1
 end
 
+-- add_gaps_up_to raises Sem.next_slot above a slot.
+local function add_gaps_up_to(last)
+  for slot = Sem.next_slot, last do
+    freed_count = freed_count + 1
+    freed[freed_count] = -slot
+    freed_is_sorted = false
+  end
+  Sem.next_slot = math.max(Sem.next_slot, last + 1)
+end
+
 -- extend prepares Slots.claim, by turning all slots up to the highest of a list into gaps. It returns false if the work
 -- limit has allowed only a part of that.
 function Slots.extend(slots)
@@ -141,29 +151,23 @@ function Slots.extend(slots)
 
   local last = math.min(highest, first + Work.page_size(Work.GLANCE) - 1)
   Work.spend(Work.GLANCE * (last - first + 1))
-  for slot = first, last do
-    freed_count = freed_count + 1
-    freed[freed_count] = -slot
-  end
-  freed_is_sorted = false
-  Sem.next_slot = last + 1
+  add_gaps_up_to(last)
   return last == highest
 end
 
 -- claim takes the slots of an ascending list, or returns false if one of them is in use.
 function Slots.claim(slots)
-  Slots.store()
   if are_next(slots) then
     Sem.next_slot = Sem.next_slot + #slots
     return true
   end
 
-  -- The list can reach beyond Sem.next_slot if Slots.free has lowered that since Slots.extend.
+  add_gaps_up_to(slots[#slots]) -- Slots.free may have lowered Sem.next_slot since Slots.extend
+  Slots.store()
+
   local wanted = {}
-  for _, slot in ipairs(slots) do
-    if slot < Sem.next_slot then
-      table.insert(wanted, Util.decimal(slot))
-    end
+  for i, slot in ipairs(slots) do
+    wanted[i] = Util.decimal(slot)
   end
   for _, is_gap in ipairs(redis.call('ZMSCORE', Keys.slots, unpack(wanted))) do
     if not is_gap then
@@ -171,7 +175,6 @@ function Slots.claim(slots)
     end
   end
   Sem.slot_gaps = Sem.slot_gaps - Keys.write_list('ZREM', Keys.slots, wanted)
-  Sem.next_slot = math.max(Sem.next_slot, slots[#slots] + 1)
   return true
 end
 
