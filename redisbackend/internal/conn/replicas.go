@@ -63,7 +63,7 @@ func (m *master) checkReplicas(following int, watermark *Watermark) (inSync int,
 	inSync = m.awaitedReplicas
 	if isMisconfiguration(Classify(err)) {
 		c.warnWait.Do(func() {
-			c.opts.Logger.Warn("Redis refuses WAIT, so a failover can lose grants; allow WAIT, or set --redis-ignore-replicas", "error", err)
+			c.opts.Logger.Warn("Redis refuses WAIT, so a failover can lose writes; allow WAIT, or set --redis-ignore-replicas", "error", err)
 		})
 		inSync = following
 	}
@@ -141,7 +141,7 @@ func (c *Client) logReplicasLocked() {
 	if awaited > c.loggedReplicas {
 		logger.Info("more Redis replicas are in sync; requests wait for them")
 	} else {
-		logger.Warn("fewer Redis replicas are in sync, so a failover can lose grants; if a replica is always slow, set --redis-ignore-replicas")
+		logger.Warn("fewer Redis replicas are in sync, so a failover can lose writes; if a replica is always slow, set --redis-ignore-replicas")
 	}
 	c.loggedReplicas = awaited
 }

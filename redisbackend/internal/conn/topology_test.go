@@ -102,7 +102,7 @@ func TestStartWithoutReplicasNeedsMostSentinels(t *testing.T) {
 	}
 	awaitPassedCheck := func(known *sentinels) {
 		t.Helper()
-		testutil.Await(t, func() error { return known.checkMaster(0, 0) })
+		testutil.Await(t, func() error { return known.checkMaster(known.masterAddr(), 0, 0) })
 	}
 	wasReady := starting(future)
 	awaitPassedCheck(wasReady)
