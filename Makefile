@@ -184,6 +184,11 @@ chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
 	SEMSERVER_CHAOS_TIME=$(or $(FOR),10m) SEMSERVER_CHAOS_NODES=$(or $(NODES),3) SEMSERVER_CHAOS_SEED=$(SEED) \
 	  $(GO) test -count=1 -timeout 0 -v -artifacts -outputdir '$(CURDIR)/.cache' -run 'TestSoak|TestLeaderDiskHangs' ./tests/faults
 
+.PHONY: chaos-redis
+chaos-redis: redis ## Run Redis mode while Redis loses its data at random (LOSSES=200 SEED=)
+	SEMSERVER_CHAOS_LOSSES=$(or $(LOSSES),200) SEMSERVER_CHAOS_SEED=$(SEED) \
+	  $(GO) test -count=1 -timeout 0 -parallel 3 -v -run TestRedisModeRandomLosses ./tests/faults
+
 .PHONY: crash-loop
 crash-loop: ## Repeatedly kill a node under load (ROUNDS=200)
 	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) CGO_ENABLED=1 $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests/faults

@@ -23,7 +23,7 @@ func (r *runner) sustainFault() {
 	<-time.After(minFault + r.upTo(r.round.maxFault-minFault))
 }
 
-func (r *runner) randomNode() *testserver.Node { return r.cluster.Nodes[r.random.IntN(r.round.nodes)] }
+func (r *runner) randomNode() *testserver.Node { return r.nodes[r.random.IntN(r.round.nodes)] }
 
 // leader returns the leader, or a random node if there is none.
 func (r *runner) leader() *testserver.Node {

@@ -14,10 +14,11 @@ import (
 
 // These environment variables change the chaos tests.
 const (
-	envTime  = "SEMSERVER_CHAOS_TIME"  // duration of TestSoak, such as 10m; also makes its default seed random
-	envNodes = "SEMSERVER_CHAOS_NODES" // cluster size of TestSoak: 1, 3 or 5
-	envSeed  = "SEMSERVER_CHAOS_SEED"  // seed of the first round
-	envRace  = "SEMSERVER_CHAOS_RACE"  // if set, -race also applies to the servers of startCluster
+	envTime   = "SEMSERVER_CHAOS_TIME"   // duration of TestSoak, such as 10m; also makes its default seed random
+	envNodes  = "SEMSERVER_CHAOS_NODES"  // cluster size of TestSoak: 1, 3 or 5
+	envSeed   = "SEMSERVER_CHAOS_SEED"   // seed of the first round
+	envLosses = "SEMSERVER_CHAOS_LOSSES" // how often Redis loses data in TestRedisModeRandomLosses, at least
+	envRace   = "SEMSERVER_CHAOS_RACE"   // if set, -race also applies to the servers of startCluster
 )
 
 // startCluster starts a cluster with a network that can fail. With the race detector, the servers of the parallel tests

@@ -1,10 +1,14 @@
 package faults
 
 import (
-	"errors"
+	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/redismode"
@@ -13,192 +17,395 @@ import (
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-// lostWrites is what a server logs when it detects a loss.
-const lostWrites = "Redis has lost acknowledged writes"
+// What a server logs about a loss.
+const (
+	lostWrites = "Redis has lost acknowledged writes"
+	restored   = "restored the data that Redis had lost"
+)
 
-// forEachDataLoss runs a subtest for each way in which Redis can lose all its keys.
-func forEachDataLoss(t *testing.T, test func(t *testing.T, r *redisd.Server, loseData func())) {
-	t.Run("FLUSHALL", func(t *testing.T) {
-		t.Parallel()
-		r := redisd.Run(t)
-		test(t, r, func() { r.MustDo(t, "FLUSHALL") })
-	})
-	t.Run("empty restart", func(t *testing.T) {
-		t.Parallel()
-		r := redisd.Run(t)
-		test(t, r, func() { noError(t, r.RestartEmpty()) })
-	})
+// recheckTime is how long a server may take to learn what has happened without it.
+const recheckTime = 12 * time.Second
+
+// A dataLoss is a Redis that is going to lose the writes of the hash slot of k.
+type dataLoss struct {
+	url   string
+	flags []string
+	mark  func() // may keep the writes so far from being lost
+	lose  func()
 }
 
-func TestRedisModeDataLossRemovesSemaphore(t *testing.T) {
-	t.Parallel()
-	forEachDataLoss(t, func(t *testing.T, r *redisd.Server, loseData func()) {
-		lock := newHeldLock(t, r.URL())
-		loseData()
-		lock.waiter.WantError("NOSEM")
-		wantLogged(t, lock.server, lostWrites)
-		wantWriteLosses(t, lock.server, 1)
-		lock.holder.Want(0, "SEM.RENEW", "k", "a")
-		lock.holder.Want(0, "SEM.RELEASE", "k", "a")
-		lock.holder.Want(0, "SEM.CHECK", "k", "a", lock.token)
-		wantError(lock.holder, "NOSEM", "SEM.ACQUIRE", "k")
-		wantNewerToken(t, lock.holder.Acquire("k", "CAPACITY", 1), lock.token)
-		redismode.AwaitPermits(t, r, 0, 1)
-	})
-}
-
-func TestRedisModeIdleServerDetectsRestartFromOldSnapshot(t *testing.T) {
-	t.Parallel()
-	r := redisd.Run(t)
-	s := testserver.StartRedisMode(t, r.URL())
-	c := s.Dial()
-	c.Want("OK", "SEM.CREATE", "k", 1)
-	r.MustDo(t, "SAVE")
-	c.Acquire("k", "LEASE", forever)
-
-	noError(t, r.Restart())
-
-	wantLogged(t, s, lostWrites)
-	wantLogged(t, s, "changed settings may have to be applied again")
-	wantWriteLosses(t, s, 1)
-}
-
-func TestRedisModeScriptFlushIsInvisibleToClients(t *testing.T) {
-	t.Parallel()
-	r := redisd.Run(t)
-	l := redismode.StartLoad(t, redismode.StartServers(t, 2, r.URL()), redismode.LoadConfig{Capacity: 2, Clients: 6})
-	for range 10 {
-		r.MustDo(t, "FUNCTION", "FLUSH")
-		l.AwaitGrants(10)
-	}
-	l.Stop()
-	redismode.AwaitPermits(t, r, l.Capacity, 0)
-}
-
-func TestRedisModeReconcilerFindsDeletedPublicKeys(t *testing.T) {
-	t.Parallel()
-	for key, message := range map[string]string{"permits": "restored missing permits", "holders": "Redis has lost a key"} {
-		t.Run(key, func(t *testing.T) {
-			t.Parallel()
+// forEachDataLoss runs a subtest for each way in which Redis can lose data.
+func forEachDataLoss(t *testing.T, test func(*testing.T, dataLoss)) {
+	ignoreReplicas := []string{"--redis-ignore-replicas"} // spares the test the wait for a replica that is cut off
+	for name, start := range map[string]func(*testing.T) dataLoss{
+		"FLUSHDB": func(t *testing.T) dataLoss {
 			r := redisd.Run(t)
-			s := testserver.StartRedisMode(t, r.URL(), "--reconcile-every", "100ms", "--reconcile-grace", "200ms")
-			c := s.Dial()
-			g := c.Acquire("k", "CAPACITY", 3, "HOLDER", "a", "LEASE", forever)
-			redismode.DialRaw(t, r).Want(1, "DEL", "sem:k:"+key)
-
-			wantLogged(t, s, message)
-			redismode.AwaitPermits(t, r, 2, 1)
-			c.Want(1, "SEM.RELEASE", "k", "a", "TOKEN", g.Token)
-			c.Acquire("k", "PERMITS", 3)
-		})
-	}
-}
-
-func TestRedisModeRecoversFromDeletedKeysUnderLoad(t *testing.T) {
-	t.Parallel()
-	r := redisd.Run(t)
-	// With two servers, a grant could be lost on its way to the other one, and the recovery would wait for its long lease.
-	servers := redismode.StartServers(t, 1, r.URL())
-	c := servers[0].Dial()
-	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 4, Clients: 3})
-
-	for _, key := range []string{"holders", "grants", "slots"} {
-		// This holder never releases, so the recovery has to wait for its lease.
-		const leaseMillis = 1000
-		var held resptest.Grant
-		testutil.Await(t, func() error {
-			held = c.Acquire("k", "HOLDER", key, "LEASE", leaseMillis, "WAIT", forever)
-			if r.MustDo(t, "DEL", "sem:k:"+key) == int64(0) {
-				c.MustDo("SEM.RELEASE", "k", key)
-				return errors.New("the key does not exist at the moment")
+			return dataLoss{url: r.URL(), mark: func() {}, lose: func() { r.MustDo(t, "FLUSHDB") }}
+		},
+		"empty restart": func(t *testing.T) dataLoss {
+			r := redisd.Run(t)
+			return dataLoss{url: r.URL(), mark: func() {}, lose: func() { noError(t, r.RestartEmpty()) }}
+		},
+		"old snapshot": func(t *testing.T) dataLoss {
+			r := redisd.Run(t)
+			return dataLoss{url: r.URL(), mark: func() { r.MustDo(t, "SAVE") }, lose: func() { noError(t, r.Restart()) }}
+		},
+		"Sentinel promotes an old replica": func(t *testing.T) dataLoss {
+			s := redisd.RunSentinels(t)
+			master := s.Servers[0]
+			mark := func() {
+				awaitReplication(t, master, 2)
+				cutReplication(t, master)
 			}
-			return nil
-		})
-		c.Want(0, "SEM.RENEW", "k", key, "TOKEN", held.Token)
-
-		l.AwaitGrants(100)
-		if got := c.Info("k")["recovery_ms"]; got != 0 {
-			t.Errorf("grants have resumed after the loss of %s, but recovery_ms is %d", key, got)
-		}
-		if score := r.MustDo(t, "ZSCORE", "sem:k:holders", key); score != nil {
-			t.Errorf("grants have resumed after the loss of %s, but a lease of that moment lasts until %v", key, score)
-		}
-	}
-	l.Stop()
-	redismode.AwaitPermits(t, r, l.Capacity, 0)
-}
-
-func TestRedisModeRecoveryNamesTheWayOut(t *testing.T) {
-	t.Parallel()
-	for name, lease := range map[string][]any{"an hour": {"LEASE", 3_600_000}, "PERSIST": {"PERSIST"}} {
+			lose := func() {
+				master.Kill()
+				noError(t, s.Moved(master))
+				s.KeepMaster(t)
+			}
+			return dataLoss{url: s.URL(), flags: ignoreReplicas, mark: mark, lose: lose}
+		},
+		"master returns before Sentinel notices": func(t *testing.T) dataLoss {
+			s := redisd.RunSentinels(t)
+			s.KeepMaster(t)
+			return dataLoss{url: s.URL(), mark: func() {}, lose: func() { noError(t, s.Servers[0].RestartEmpty()) }}
+		},
+		"Redis Cluster promotes an old replica": func(t *testing.T) dataLoss {
+			c := redisd.RunCluster(t)
+			master := clusterMaster(t, c)
+			replica, err := c.Replica(master)
+			noError(t, err)
+			mark := func() {
+				awaitReplication(t, master, 1)
+				cutReplication(t, master)
+			}
+			lose := func() {
+				master.Kill()
+				replica.MustDo(t, "CLUSTER", "FAILOVER", "TAKEOVER")
+			}
+			return dataLoss{url: c.URL(), flags: ignoreReplicas, mark: mark, lose: lose}
+		},
+		"Redis Cluster flushes the new master of a slot": func(t *testing.T) dataLoss {
+			c := redisd.RunCluster(t)
+			mark := func() { noError(t, c.Reshard(nextMigration(t, c, "k"))) }
+			return dataLoss{url: c.URL(), mark: mark, lose: func() { clusterMaster(t, c).MustDo(t, "FLUSHALL") }}
+		},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := redisd.Run(t)
-			s := testserver.StartRedisMode(t, r.URL())
-			c := s.Dial()
-			g := c.Acquire(append([]any{"k", "CAPACITY", 2, "HOLDER", "a"}, lease...)...)
-			r.MustDo(t, "DEL", "sem:k:grants")
-
-			c.Want(0, "SEM.RELEASE", "k", "a", "TOKEN", g.Token) // nothing is left to check the token against
-			c.Want(nil, "SEM.ACQUIRE", "k")
-			if got := c.Info("k")["recovery_ms"]; got == 0 || (got == -1) != (name == "PERSIST") {
-				t.Errorf("recovery_ms is %d", got)
-			}
-			wantLogged(t, s, "`semctl release NAME HOLDER` without --token")
-
-			c.Want(1, "SEM.RELEASE", "k", "a")
-			c.Acquire("k", "PERMITS", 2)
+			test(t, start(t))
 		})
 	}
 }
 
-func TestRedisModeWaiterWithCapacityRecreatesSemaphore(t *testing.T) {
-	t.Parallel()
-	forEachDataLoss(t, func(t *testing.T, r *redisd.Server, loseData func()) {
-		s := testserver.StartRedisMode(t, r.URL())
-		c := s.Dial()
-		c.Want("OK", "SEM.CREATE", "k", 3, "LEASE", 7000, "MAXLEASE", 2*forever, "MAXHOLD", 3*forever, "QUARANTINE", 50, "IDLE", 4*forever)
-		lost := c.Acquire("k", "PERMITS", 3, "LEASE", forever)
-		first, second, third := redismode.Enqueue(t, s, "a", "CAPACITY", 3), redismode.Enqueue(t, s, "b", "CAPACITY", 3), redismode.Enqueue(t, s, "c", "CAPACITY", 3)
-		c.Want("[2 3 0]", "SEM.RESIZE", "k", 2)
-		before := c.Info("k")
+// cutReplication disconnects the replicas of a master for good.
+func cutReplication(t *testing.T, master *redisd.Server) {
+	t.Helper()
+	master.MustDo(t, "ACL", "SETUSER", "default", "-psync", "-sync")
+	master.MustDo(t, "CLIENT", "KILL", "TYPE", "replica")
+}
 
-		loseData()
-		wantNewerToken(t, first.Granted(), lost.Token)
-		second.Granted()
-		after := c.Info("k")
-		for _, field := range []string{"capacity", "lease_ms", "max_lease_ms", "max_hold_ms", "quarantine_ms", "idle_ms"} {
-			if after[field] != before[field] {
-				t.Errorf("%s: got %d, want %d", field, after[field], before[field])
+// describe returns what clients can learn of a semaphore, apart from the figures that change with time.
+func describe(c *resptest.Client, name string) string {
+	c.Helper()
+	reply := retry(c, "SEM.INFO", name)
+	if resptest.IsError(reply, "NOSEM") {
+		return "NOSEM"
+	}
+
+	info := resptest.Numbers(reply)
+	for _, field := range []string{"oldest_wait_ms", "paused_ms", "next_start_ms", "next_expiry_ms"} {
+		info[field] = (info[field] + forever/2) / forever
+	}
+	// fencing_rows can only be higher, because a restore may leave gaps among the slots.
+	delete(info, "fencing_rows")
+	delete(info, "min_token")
+
+	var holders []string
+	for _, row := range retry(c, "SEM.HOLDERS", name, "COUNT", 1000).([]any)[1].([]any) {
+		fields := row.([]any)
+		fields[4] = (fields[4].(int64) + forever/2) / forever // the rest of the lease
+		fields[5] = 0                                         // its age
+		holders = append(holders, fmt.Sprint(fields))
+	}
+	slices.Sort(holders)
+	return fmt.Sprint(info, holders, c.Waiters(name))
+}
+
+func describeAll(c *resptest.Client, names []string) []string {
+	c.Helper()
+	var descriptions []string
+	for _, name := range names {
+		descriptions = append(descriptions, describe(c, name))
+	}
+	return descriptions
+}
+
+func wantDescriptions(c *resptest.Client, names, want []string) {
+	c.Helper()
+	for i, got := range describeAll(c, names) {
+		if got != want[i] {
+			c.Errorf("%s has changed:\ngot  %s\nwant %s", names[i], got, want[i])
+		}
+	}
+}
+
+func TestRedisModeDataLossIsOnlyAnOutage(t *testing.T) {
+	t.Parallel()
+	forEachDataLoss(t, func(t *testing.T, loss dataLoss) {
+		// On a Redis Cluster, the brace puts a semaphore into the hash slot of k. The last one has another master.
+		names := []string{"k", "k}deleted", "k}paused", "k}rate", "k}budget", "k}quarantine", "elsewhere"}
+		servers := redismode.StartServers(t, 2, loss.url, loss.flags...)
+		a := servers[0].Dial()
+		b := servers[1].Dial()
+		retry(a, "SEM.CREATE", "k", 8)
+		a.Acquire("k", "HOLDER", "finished", "PERSIST")
+		a.Acquire("k}deleted", "CAPACITY", 1, "LEASE", forever)
+		loss.mark()
+
+		retry(b, "SEM.RELEASE", "k", "finished")
+		b.Want(1, "SEM.DELETE", "k}deleted", "FORCE")
+		b.MustDo("SEM.RESIZE", "k", 3, "MAXHOLD", 3*forever)
+		pair := a.Acquire("k", "HOLDER", "pair", "PERMITS", 2, "LEASE", forever, "LABEL", "nightly report")
+		single := b.Acquire("k", "HOLDER", "single", "LEASE", 2*forever)
+		var waiters []*resptest.Client
+		for i := range 4 {
+			waiters = append(waiters, redismode.Enqueue(t, servers[i%2], fmt.Sprint("waiter", i)))
+		}
+		a.Want("OK", "SEM.CREATE", "k}paused", 1)
+		b.MustDo("SEM.PAUSE", "k}paused", forever)
+		a.Want("OK", "SEM.CREATE", "k}rate", 9, "RATE", 1, forever)
+		b.Acquire("k}rate", "LEASE", forever)
+		a.Want("OK", "SEM.CREATE", "k}budget", 9, "BUDGET", 10, 100*forever, "BURST", 10)
+		b.Acquire("k}budget", "COST", 10, "LEASE", forever)
+		a.Want("OK", "SEM.CREATE", "k}quarantine", 1, "QUARANTINE", forever)
+		b.Acquire("k}quarantine", "LEASE", 100)
+		b.AwaitInfo("k}quarantine", "quarantined", 1)
+		a.Acquire("elsewhere", "CAPACITY", 1, "LEASE", forever)
+		before := describeAll(a, names)
+
+		loss.lose()
+		wantDescriptions(b, names, before)
+		for _, name := range []string{"k", "k}paused", "k}rate", "k}budget", "k}quarantine", "elsewhere"} {
+			if got := retry(a, "SEM.ACQUIRE", name); got != nil {
+				t.Errorf("%s has granted %v", name, got)
 			}
 		}
-		c.Want(1, "SEM.RELEASE", "k", "a")
-		third.Granted()
-		c.Want(0, "SEM.RECONCILE", "k")
-		redismode.AwaitPermits(t, r, 0, 2)
-		c.Want("[0 [k]]", "SEM.SCAN", 0)
+		for _, s := range servers {
+			s.AwaitLog(lostWrites)
+			s.AwaitLog(restored)
+		}
+
+		a.Want(1, "SEM.RELEASE", "k", "single", "TOKEN", single.Token)
+		next := waiters[0].Granted()
+		wantNewerToken(t, next, single.Token)
+		if next.Slot != single.Slot {
+			t.Errorf("the first waiter has got slot %d, want %d", next.Slot, single.Slot)
+		}
+		b.Want(1, "SEM.RELEASE", "k", "pair", "TOKEN", pair.Token)
+		waiters[1].Granted()
+		waiters[2].Granted()
+		a.AwaitQueue("k", "waiter3")
 	})
 }
 
-func TestRedisModeWaiterWithATemplateRecreatesSemaphore(t *testing.T) {
+func TestRedisModeLoadSurvivesDataLoss(t *testing.T) {
 	t.Parallel()
-	r := redisd.Run(t)
-	config := filepath.Join(t.TempDir(), "semserver.yaml")
-	noError(t, os.WriteFile(config, []byte("semaphores: [{match: k, capacity: 5}]"), 0o600))
-	lock := newHeldLock(t, r.URL(), "--config", config)
-	r.MustDo(t, "FLUSHALL")
-	wantNewerToken(t, lock.waiter.Granted(), lock.token)
-	redismode.AwaitPermits(t, r, 0, 1) // the last known capacity, not that of the template
+	forEachDataLoss(t, func(t *testing.T, loss dataLoss) {
+		servers := redismode.StartServers(t, 2, loss.url, loss.flags...)
+		l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 3, Clients: 12, Retry: true})
+		l.AwaitGrants(50)
+		loss.mark()
+		l.AwaitGrants(50)
+		loss.lose()
+		servers[0].AwaitLog(restored)
+		l.AwaitGrants(50)
+		l.Stop()
+
+		c := servers[0].Dial()
+		testutil.Await(t, func() error { return c.CheckUsage("k", 0, l.Capacity, 0) })
+	})
 }
 
-func TestRedisModeWaiterDoesNotRecreateDeletedSemaphore(t *testing.T) {
+// Each server has seen only a part of each history, and Redis returns to a different point in each.
+func TestRedisModeRestoreMergesRandomHistories(t *testing.T) {
 	t.Parallel()
-	servers := redismode.StartServers(t, 2, redisd.Run(t).URL())
+	random := rand.New(rand.NewPCG(testutil.EnvUint(t, envSeed, defaultSeed), 0))
+	r := redisd.Run(t)
+	var clients []*resptest.Client
+	for _, s := range redismode.StartServers(t, 3, r.URL()) {
+		clients = append(clients, s.Dial())
+	}
+	names := make([]string, 100)
+	for i := range names {
+		names[i] = fmt.Sprint("s", i)
+	}
+	change := func() {
+		for range 15 * len(names) {
+			name := names[random.IntN(1+random.IntN(len(names)))]
+			retry(clients[random.IntN(len(clients))], randomChange(random, name)...)
+		}
+	}
+
+	for _, lose := range []func() error{r.Restart, r.Restart, r.RestartEmpty} {
+		change()
+		r.MustDo(t, "SAVE")
+		change()
+
+		time.Sleep(10 * time.Millisecond) // for the shortest leases to end
+
+		// The reader is a server of its own, because it would otherwise add to what the others know.
+		reader := testserver.StartRedisMode(t, r.URL())
+		before := describeAll(reader.Dial(), names)
+		reader.Kill()
+
+		noError(t, lose())
+		wantDescriptions(clients[0], names, before)
+	}
+}
+
+func randomChange(random *rand.Rand, name string) []any {
+	holder := fmt.Sprint("h", random.IntN(6))
+	lease := (1 + random.IntN(3)) * forever
+	acquire := []any{"SEM.ACQUIRE", name, "HOLDER", holder, "LEASE", lease, "CAPACITY", 3 + random.IntN(4), "LABEL", random.Int()}
+	changes := [][]any{
+		acquire,
+		acquire,
+		acquire,
+		append(slices.Clone(acquire), "PERMITS", 2+random.IntN(2)),
+		append(slices.Clone(acquire), "FRESH"),
+		{"SEM.RELEASE", name, holder},
+		{"SEM.RELEASE", name, holder},
+		{"SEM.RELEASE", name, holder},
+		{"SEM.RENEW", name, holder, "LEASE", 1},
+		{"SEM.RENEW", name, holder, "LEASE", lease},
+		{"SEM.RENEW", name, holder, "LEASE", lease},
+	}
+	if random.IntN(8) == 0 {
+		changes = [][]any{
+			{"SEM.CREATE", name, 5},
+			{"SEM.RESIZE", name, 1 + random.IntN(8), "MAXWAITERS", 1 + random.IntN(9)},
+			{"SEM.RESIZE", name, 8, "QUARANTINE", random.IntN(2) * forever},
+			{"SEM.PAUSE", name, random.IntN(2) * forever},
+			{"SEM.DELETE", name, "FORCE"},
+		}
+	}
+	return changes[random.IntN(len(changes))]
+}
+
+func TestRedisModeServerThatHasLostNothingWaitsForTheOthers(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	servers := redismode.StartServers(t, 2, r.URL())
+	busy := servers[0].Dial()
+	idle := servers[1].Dial()
+	for i := range 3 {
+		retry(busy, "SEM.CREATE", i, 1)
+		r.MustDo(t, "SAVE")
+		busy.Acquire(i, "LEASE", forever)
+		noError(t, r.Restart())
+		if got := retry(idle, "SEM.ACQUIRE", i); got != nil {
+			t.Errorf("second acquire of the held lock %d: got %v, want no grant", i, got)
+		}
+	}
+}
+
+func TestRedisModeChangesAtAServerThatHasGoneStayInForce(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	servers := redismode.StartServers(t, 2, r.URL())
+	stays := servers[0].Dial()
+	goes := servers[1].Dial()
+	stays.Acquire("released", "CAPACITY", 1, "HOLDER", "a", "PERSIST")
+	stays.Want("OK", "SEM.CREATE", "resized", 8)
+	stays.Want("OK", "SEM.CREATE", "deleted", 8)
+	goes.Want("OK", "SEM.CREATE", "deleted unseen", 8)
+	goes.Acquire("released unseen", "CAPACITY", 1, "HOLDER", "a", "PERSIST")
+	r.MustDo(t, "SAVE")
+
+	goes.Want(1, "SEM.RELEASE", "released", "a")
+	goes.Want(1, "SEM.RELEASE", "released unseen", "a")
+	goes.MustDo("SEM.RESIZE", "resized", 2)
+	goes.Want(1, "SEM.DELETE", "deleted")
+	goes.Want(1, "SEM.DELETE", "deleted unseen")
+	goes.Acquire("held", "CAPACITY", 1, "LEASE", forever)
+	names := []string{"released", "resized", "deleted", "deleted unseen", "held"}
+	before := describeAll(goes, names)
+	servers[1].Stop()
+	time.Sleep(recheckTime)
+
+	noError(t, r.Restart())
+	wantDescriptions(stays, names, before)
+	stays.Acquire("released unseen")
+}
+
+func TestRedisModeRestoresManyHolders(t *testing.T) {
+	t.Parallel()
+	const holders = 10_000
+	r := redisd.Run(t)
+	first := testserver.StartRedisMode(t, r.URL())
+	c := first.Dial()
+	for batch := range holders / 100 {
+		for i := range 100 {
+			c.MustSend("SEM.ACQUIRE", "k", "CAPACITY", holders, "HOLDER", fmt.Sprint(batch, "-", i), "LEASE", forever)
+		}
+		for range 100 {
+			c.Granted()
+		}
+	}
+	c.Want(1, "SEM.RELEASE", "k", "77-7")
+	first.Stop()
+
+	c = testserver.StartRedisMode(t, r.URL()).Dial()
+	r.MustDo(t, "FLUSHDB")
+	g, err := resptest.AsGrant(retry(c, "SEM.ACQUIRE", "k"))
+	if err != nil || g.Slot != 7707 {
+		t.Errorf("got %+v and the error %v, want the free slot 7707", g, err)
+	}
+	redismode.AwaitPermits(t, r, 0, holders)
+}
+
+func TestRedisModeRestoresASemaphoreWhoseKeysWereDeleted(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	lock := newHeldLock(t, r.URL())
+	r.MustDo(t, "EVAL", "return redis.call('DEL', unpack(redis.call('KEYS', 'sem:k:*')))", 0)
+	lock.handOver()
+	wantLogged(t, lock.server, restored)
+}
+
+// These are the two procedures of docs/guides/redis.md.
+func TestRedisModeFlushAndBackupTakeEffectWhileAllServersAreStopped(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	servers := redismode.StartServers(t, 2, r.URL())
+	whileStopped := func(change func()) *resptest.Client {
+		for _, s := range servers {
+			s.Stop()
+		}
+		change()
+		servers.Start()
+		return servers[0].Dial()
+	}
 	c := servers[0].Dial()
-	c.Acquire("k", "CAPACITY", 1, "LEASE", forever)
-	local, remote := redismode.Enqueue(t, servers[0], "a", "CAPACITY", 1), redismode.Enqueue(t, servers[1], "b", "CAPACITY", 1)
-	c.Want(1, "SEM.DELETE", "k", "FORCE")
-	local.WantError("NOSEM")
-	remote.WantError("NOSEM")
+	c.Want("OK", "SEM.CREATE", "k", 8)
+	r.MustDo(t, "SAVE")
+	backup, err := os.ReadFile(filepath.Join(r.Dir, "dump.rdb"))
+	noError(t, err)
+	c.MustDo("SEM.RESIZE", "k", 2)
+	c.Acquire("k", "LEASE", forever)
+
+	c = whileStopped(func() { r.MustDo(t, "FLUSHDB") })
 	wantError(c, "NOSEM", "SEM.INFO", "k")
+	c.Want("OK", "SEM.CREATE", "later", 1)
+
+	c = whileStopped(func() {
+		r.Kill()
+		noError(t, os.WriteFile(filepath.Join(r.Dir, "dump.rdb"), backup, 0o600))
+		noError(t, r.Start())
+	})
+	noError(t, c.CheckUsage("k", 0, 8, 0))
+	c.Want("[0 [k]]", "SEM.SCAN", 0)
+	if log := servers[0].Log(); strings.Contains(log, lostWrites) {
+		t.Errorf("the server has reported a loss:\n%s", log)
+	}
 }

@@ -163,27 +163,6 @@ func TestRedisModeLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 	wantWriteLosses(t, servers[0], 0)
 }
 
-func TestRedisModeClusterFailoverThatLosesWritesIsDetected(t *testing.T) {
-	t.Parallel()
-	c := redisd.RunCluster(t)
-	s := testserver.StartRedisMode(t, c.URL(), "--redis-ignore-replicas")
-	old := clusterMaster(t, c)
-	replica, err := c.Replica(old)
-	noError(t, err)
-	client := s.Dial()
-	retry(client, "SEM.CREATE", "k", 1)
-	awaitReplication(t, old, 1)
-
-	old.MustDo(t, "ACL", "SETUSER", "default", "-psync", "-sync")
-	old.MustDo(t, "CLIENT", "KILL", "TYPE", "replica")
-	client.Acquire("k", "LEASE", forever)
-	old.Kill()
-	replica.MustDo(t, "CLUSTER", "FAILOVER", "TAKEOVER")
-
-	wantLogged(t, s, lostWrites)
-	wantWriteLosses(t, s, 1)
-}
-
 // awaitReplication waits until the replicas have all writes made so far to the master of k.
 func awaitReplication(t *testing.T, master *redisd.Server, replicas int) {
 	t.Helper()

@@ -112,7 +112,7 @@ func TestRedisModeMasterInMinorityLosesNoGrant(t *testing.T) {
 	awaitReplicasInSync(2, servers...)
 
 	wantNoLostGrant(t, servers, p.master, func() {
-		p.cutReplication()
+		cutReplication(t, p.master)
 		p.cutEverything()
 		noError(t, s.Moved(p.master))
 
@@ -283,7 +283,7 @@ func testBadReplica(t *testing.T, fault string, replicas, minReplicas int) {
 	noError(t, job.Release())
 }
 
-// A full Redis refuses the write counter's INCRBY. Since Redis 7.2, a WAIT without a write on its connection succeeds
+// A full Redis refuses the health check's INCRBY. Since Redis 7.2, a WAIT without a write on its connection succeeds
 // at once, so resent calls and health checks need writes of their own. "make test-valkey" tests that case.
 func TestRedisModeFullRedisWaitsForSlowReplicaOnce(t *testing.T) {
 	t.Parallel()

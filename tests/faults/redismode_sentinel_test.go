@@ -86,7 +86,7 @@ func TestRedisModeOldSideOfPartitionStopsRenewing(t *testing.T) {
 	wantLogged(t, minority, missingMinReplicas)
 
 	// The replicas miss this grant, so both sides grant the only permit.
-	p.cutReplication()
+	cutReplication(t, p.master)
 	a.Acquire("k", "HOLDER", "a", "LEASE", forever)
 	p.cutEverything()
 	noError(t, s.Moved(s.Servers[0]))
@@ -105,6 +105,8 @@ func TestRedisModeOldSideOfPartitionStopsRenewing(t *testing.T) {
 	if got := retry(a, "SEM.RENEW", "k", "a"); got != int64(0) {
 		t.Errorf("renewal of the lost grant: got %v, want 0", got)
 	}
+	wantLogged(t, minority, `its slot was granted again; stop its holder","semaphore":"k","holder":"a"`)
+	b.Want(forever, "SEM.RENEW", "k", "b")
 	wantWriteLosses(t, majority, 0)
 }
 
@@ -138,11 +140,6 @@ func (p *partition) startInMinority(url string, flags ...string) *testserver.Nod
 	flags = append(flags, "--hold", shortHold, "--redis-password-file", file,
 		"--redis-sentinel-username", "minority", "--redis-sentinel-password-file", file)
 	return testserver.StartRedisMode(p.t, url, flags...)
-}
-
-func (p *partition) cutReplication() {
-	p.master.MustDo(p.t, "ACL", "SETUSER", "default", "-psync", "-sync")
-	p.master.MustDo(p.t, "CLIENT", "KILL", "TYPE", "replica")
 }
 
 func (p *partition) cutEverything() {
@@ -250,7 +247,7 @@ func TestRedisModeRebootedSentinelLeadsToNoSecondGrant(t *testing.T) {
 }
 
 // awaitHealthCheck waits until the only server of r has begun and finished a health check. That server must be idle,
-// because its calls increment the write counter too.
+// because its calls raise the watermark too.
 func awaitHealthCheck(t *testing.T, r *redisd.Server) {
 	t.Helper()
 	before := r.Calls("incrby")
