@@ -13,8 +13,8 @@
 //	redismode  failures of Redis and of the servers that use it; "-run TestRedisMode" selects them
 //
 // Each test calls t.Parallel. The tests mostly wait, so a -parallel of twice the number of cores suits them. They need
-// Linux, user namespaces and Redis. "make chaos" and "make crash-loop" run the random ones for longer. Pull requests
-// run with -short, which leaves the slowest failures of Redis to "make nightly".
+// Linux, user namespaces and Redis. "make chaos", "make chaos-redis" and "make crash-loop" run the random ones for
+// longer. Pull requests run with -short, which leaves the slowest failures of Redis to "make nightly".
 //
 // The folders fencing, noisy and trackrecord need other tools or an idle machine, so each has its own make target.
 package faults
