@@ -156,6 +156,8 @@ func (e *Engine) Halt() { e.halt() }
 
 // awaitRestore lets a restore finish, because no other server may know what this one does.
 func (e *Engine) awaitRestore(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout/2)
+	defer cancel()
 	for !e.env.memory.isWhole() && e.client.Ready() == nil {
 		if !sleep(ctx, drainInterval) {
 			return

@@ -2,7 +2,6 @@ package redisbackend
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -312,15 +311,26 @@ func TestMemoryKeepsOnlyWhatWouldBeMissed(t *testing.T) {
 	one(other, semaphore.Delete{Key: "deleted"})
 	take(other, "foreign", "x")
 
+	one(e, semaphore.Acquire{Key: "persistent", Holder: "x", Permits: 1, Lease: semaphore.Persist, Create: true, Capacity: 1})
+	one(e, semaphore.Release{Key: "persistent", Holder: "x"})
+
 	recheck := rechecker{env: e.env, client: e.client}
-	for range idleRefreshes + 2 {
-		if err := errors.Join(recheck.refresh(t.Context()), recheck.discover(t.Context(), 0)); err != nil {
-			t.Fatal(err)
+	wantAfterRefreshes := func(want string) {
+		t.Helper()
+		for range idleRefreshes + 2 {
+			if err := recheck.refresh(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := slices.Sorted(slices.Values(e.env.memory.names())); fmt.Sprint(got) != want {
+			t.Errorf("the memory has %v, want %s", got, want)
 		}
 	}
-	if got := slices.Sorted(slices.Values(e.env.memory.names())); fmt.Sprint(got) != "[explicit foreign held]" {
-		t.Errorf("the memory has %v, want explicit, foreign and held", got)
+	wantAfterRefreshes("[deleted explicit held persistent]")
+	if err := recheck.discover(t.Context(), 0); err != nil {
+		t.Fatal(err)
 	}
+	wantAfterRefreshes("[explicit foreign held]")
 	if held, _ := e.env.memory.backup("held"); len(held.sightings) != 1 || held.sightings[0].Holder() != "stays" {
 		t.Errorf("got the grants %+v, want only that of stays", held.sightings)
 	}

@@ -38,6 +38,8 @@ type memory struct {
 type remembered struct {
 	mirror
 	usedIn int // memory.refreshes at the time of its last journal
+
+	hadPersistent bool // one of its grants has had no lease
 }
 
 // damage is the loss of one semaphore. Each loss gets a new value, so that a restore can tell whether it is outdated.
@@ -83,6 +85,7 @@ func (m *memory) note(name string, journal *script.Journal) {
 		m.byName[name] = r
 	}
 	r.usedIn = m.refreshes
+	r.hadPersistent = r.hadPersistent || slices.ContainsFunc(journal.Records, script.Record.IsPersistent)
 	r.apply(journal)
 }
 
@@ -275,7 +278,13 @@ func (m *memory) finishRefresh(began int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, r := range m.byName {
-		if m.isIdle(r) && r.inSync() && r.state.IsDisposable(began) && m.lost[name] == nil {
+		if !m.isIdle(r) || !r.inSync() || !r.state.IsDisposable(began) || m.lost[name] != nil {
+			continue
+		}
+		// A stray undoes the return of what has ended before completeAt. Among many semaphores, that lags by minutes.
+		// Leases need not wait for it, because they end by themselves.
+		wouldReturnForGood := !r.state.Exists() || r.hadPersistent
+		if !wouldReturnForGood || r.seenAt <= m.completeAt {
 			delete(m.byName, name)
 		}
 	}

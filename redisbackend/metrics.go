@@ -79,7 +79,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 
 		restoredSemaphores: counter("semserver_redis_restored_semaphores_total", "Semaphores that this server has restored after Redis lost them."),
 		restoredPermits:    counter("semserver_redis_restored_permits_total", "Held permits that this server has restored after Redis lost them."),
-		unrestored:         counter("semserver_redis_unrestored_grants_total", "Grants that could not be restored, because their slot was granted again."),
+		unrestored:         counter("semserver_redis_unrestored_grants_total", "Grants that could not be restored after Redis lost them."),
 	}
 }
 

@@ -90,6 +90,9 @@ func (r rechecker) refresh(ctx context.Context) error {
 // discover recalls the semaphores that the memory lacks, unless they are disposable.
 func (r rechecker) discover(ctx context.Context, pause time.Duration) error {
 	losses := r.client.LostWrites()
+	if !r.env.memory.isWhole() {
+		return errors.New("a restore is in progress") // it could remember a stray
+	}
 	began, err := r.client.Stamp(ctx)
 	if err != nil {
 		return fmt.Errorf("read stamp: %w", err)
@@ -148,6 +151,7 @@ func (r rechecker) recall(ctx context.Context, name string) error {
 	var cursor semaphore.Number
 	for {
 		call := newSideCall(r.env, name, []*script.Op{{Request: script.Recall{Cursor: int64(cursor)}}}, command)
+		call.isRemembered = true
 		r.client.Submit(call)
 		reply, err := call.wait(ctx)
 		if err != nil {
@@ -155,7 +159,6 @@ func (r rechecker) recall(ctx context.Context, name string) error {
 		}
 
 		journal := &reply.Journal
-		r.env.memory.note(name, journal)
 		if cursor == 0 {
 			start = script.Horizon{Stamp: journal.Stamp, Token: journal.After.LastToken()}
 		}

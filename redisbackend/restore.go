@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
@@ -62,11 +64,17 @@ func (r *restorer) run(ctx context.Context) {
 // attempt restores what it can, and reports whether all is done.
 func (r *restorer) attempt(ctx context.Context) bool {
 	memory := r.env.memory
-	err := forEach(memory.lostNames(), func(name string) error { return r.restore(ctx, name) })
-	if stray, ok := memory.firstStray(); ok && r.removeStrays(ctx, stray) == nil {
-		memory.dropStray()
+	select {
+	case <-memory.damage: // this attempt covers it
+	default:
 	}
-	if err != nil {
+
+	var parts errgroup.Group
+	parts.Go(func() error { return r.removeStrays(ctx) })
+	parts.Go(func() error {
+		return forEach(memory.lostNames(), func(name string) error { return r.restore(ctx, name) })
+	})
+	if err := parts.Wait(); err != nil {
 		r.env.Logger.Debug("restore is interrupted", "error", err) // the health check logs an outage
 	}
 	return memory.finishRestores(r.tally.lastStamp)
@@ -88,6 +96,11 @@ func (r *restorer) restore(ctx context.Context, name string) error {
 	err := job{restorer: r, name: name, loss: damage.Loss}.putBack(ctx, backup)
 	if isDamaged(err) {
 		r.env.Logger.Error("cannot restore a semaphore", "semaphore", name, "error", err)
+		for _, sighting := range backup.sightings {
+			if !sighting.IsZero() {
+				r.reportUnrestored(name, sighting, "the semaphore is damaged")
+			}
+		}
 		memory.forget(name)
 		return nil
 	}
@@ -98,10 +111,21 @@ func (r *restorer) restore(ctx context.Context, name string) error {
 	return nil
 }
 
+func (r *restorer) reportUnrestored(name string, grant script.Sighting, reason string) {
+	r.env.Metrics.unrestored.Inc()
+	r.env.Logger.Error("cannot restore a permit, because "+reason+"; stop its holder",
+		"semaphore", name, "holder", grant.Holder(), "token", grant.Fence.Token, "slot", grant.Fence.Slot)
+}
+
 // removeStrays undoes the return of old semaphores and grants whose end no server remembers any more.
-func (r *restorer) removeStrays(ctx context.Context, s stray) error {
+func (r *restorer) removeStrays(ctx context.Context) error {
+	s, ok := r.env.memory.firstStray()
+	if !ok {
+		return nil
+	}
+
 	reader := newWalker(r.client.Redis(), r.env.layout)
-	return reader.walk(ctx, func(page *semaphore.KeyPage) error {
+	err := reader.walk(ctx, func(page *semaphore.KeyPage) error {
 		isElsewhere := func(name string) bool { return !s.Owns(r.env.layout.Permits(name)) }
 		unknown := slices.DeleteFunc(r.env.memory.unknown(page.Keys), isElsewhere)
 		inUse, err := reader.inUse(ctx, unknown, s.completeAt)
@@ -117,6 +141,11 @@ func (r *restorer) removeStrays(ctx context.Context, s stray) error {
 			return nil
 		})
 	})
+	if err != nil {
+		return fmt.Errorf("remove strays: %w", err)
+	}
+	r.env.memory.dropStray()
+	return nil
 }
 
 // A job is the restore of one semaphore.
@@ -204,9 +233,7 @@ func (j job) countStep(step *script.Op, result any) {
 			j.count(func(t *tally) { t.permits += int64(number) })
 			return
 		}
-		j.env.Metrics.unrestored.Inc()
-		j.env.Logger.Error("cannot restore a permit, because its slot was granted again; stop its holder",
-			"semaphore", j.name, "holder", request.Holder(), "token", request.Fence.Token, "slot", request.Fence.Slot)
+		j.reportUnrestored(j.name, request.Sighting, "its slot was granted again")
 	}
 }
 

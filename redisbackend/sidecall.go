@@ -20,6 +20,8 @@ type sideCall struct {
 	name    string
 	command func(*script.Call) []any
 
+	isRemembered bool // its journal goes into the memory
+
 	watermark *conn.Watermark
 	reply     *script.Reply
 	err       error
@@ -46,6 +48,11 @@ func (c *sideCall) Done(texts []string, err error) {
 		return
 	}
 	c.reply, c.err = c.env.parseReply(c.name, &c.Call, c.watermark, texts)
+
+	// No loss is reported during Done, so the next one covers this journal.
+	if c.err == nil && c.isRemembered {
+		c.env.memory.note(c.name, &c.reply.Journal)
+	}
 }
 
 // wait returns the outcome of a call that has been sent.

@@ -184,7 +184,7 @@ func (m *master) usableWatermark() (*Watermark, error) {
 	return status.watermark, m.refusal(status)
 }
 
-// Stamp returns a stamp that all masters have reached. It fails if a master has lost data that is not restored yet.
+// Stamp returns a stamp that all masters have reached. It fails if a watermark shows a loss, or a gate is closed.
 func (c *Client) Stamp(ctx context.Context) (int64, error) {
 	lowest := int64(math.MaxInt64)
 	for _, m := range c.listMasters() {

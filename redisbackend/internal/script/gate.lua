@@ -45,6 +45,9 @@ local function new_gate(scope)
     opens_at = 0,
     loss_stamp = 0,    -- of the call that was the first to notice the latest loss
 
+    -- noticed maps each watermark that shows a loss to its server's last stamp, until the server acknowledges the loss.
+    noticed = {},
+
     -- The latest health check.
     checked_key = nil,
     checked_stamp = 0,
@@ -80,15 +83,31 @@ local function begin(scope, known)
   Gate.stamp = Call.now_us > floor and Call.now_us or floor + 1
 end
 
--- notice_loss closes the gate for a caller that has lost writes.
-local function notice_loss(known)
-  -- If the caller has been out of touch since another server noticed a loss, the others have had their time already.
-  if known > 0 and known < gate.loss_stamp then
-    close(AFTER_RESTORE_MS)
+-- previous_check_is_lost reports whether Redis has lost the write of a recent health check, whoever sent that.
+local function previous_check_is_lost()
+  if gate.checked_stamp < 1000 * (Call.now - MAX_SILENCE_MS) then
+    return false
+  end
+  local reply = redis.pcall('GET', gate.checked_key)
+  return type(reply) ~= 'table' and (tonumber(reply) or 0) < gate.checked_stamp
+end
+
+-- notice_loss closes the gate for a caller whose watermark shows a loss.
+local function notice_loss(key, known)
+  -- A server that is not ready shows the same loss in every health check, and must not keep the others out.
+  if gate.noticed[key] == known then
     return
   end
-  gate.loss_stamp = Gate.stamp
-  close(AFTER_LOSS_MS)
+
+  -- If the caller has been out of touch since another server noticed a loss, the others have had their time already.
+  local is_lost_again = gate.checked_stamp > gate.loss_stamp and previous_check_is_lost()
+  if known > 0 and known < gate.loss_stamp and not is_lost_again then
+    close(AFTER_RESTORE_MS)
+  else
+    gate.loss_stamp = Gate.stamp
+    close(AFTER_LOSS_MS)
+  end
+  gate.noticed[key] = known
 end
 
 -- raise_watermark sets the caller's watermark to the call's stamp, unless it shows a loss. It returns the previous
@@ -107,7 +126,7 @@ local function raise_watermark(key, known)
   raised_to = stamp
   if found < known then
     raised_to = found -- the sign stays until the server has acknowledged it
-    notice_loss(known)
+    notice_loss(key, known)
   end
   if sum ~= raised_to then
     redis.call('SET', key, Util.decimal(raised_to), 'KEEPTTL')
@@ -145,15 +164,6 @@ function Gate.serving_since()
   return gate.serving_since
 end
 
--- previous_check_is_lost reports whether Redis has lost the write of a recent health check, whoever sent that.
-local function previous_check_is_lost()
-  if gate.checked_stamp < 1000 * (Call.now - MAX_SILENCE_MS) then
-    return false
-  end
-  local reply = redis.pcall('GET', gate.checked_key)
-  return type(reply) ~= 'table' and (tonumber(reply) or 0) < gate.checked_stamp
-end
-
 -- check is the part of a health check that looks at one watermark. If acknowledges is set, the server knows of the
 -- loss that the watermark shows, and wants it raised all the same.
 --
@@ -163,7 +173,11 @@ function Gate.check(key, scope, known, acknowledges)
 
   -- A server that starts just after a flush has lost nothing itself.
   if known == 0 and previous_check_is_lost() then
-    notice_loss(known)
+    notice_loss(key, known)
+  end
+  if acknowledges then
+    gate.noticed[key] = nil
+    close(AFTER_RESTORE_MS)
   end
 
   local required = acknowledges and 0 or known

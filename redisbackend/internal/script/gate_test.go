@@ -48,6 +48,27 @@ func TestCallAfterALossDoesNothingAndClosesTheGate(t *testing.T) {
 	a.want("y@0", acquire("y"))
 }
 
+func TestServerThatNeverAcknowledgesALossClosesTheGateOnce(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.remember()
+	a.raw("FLUSHDB")
+	a.advance(a.check(false))
+	a.equal(a.check(false), time.Duration(0))
+}
+
+func TestSecondFlushClosesTheGateForAllServersAgain(t *testing.T) {
+	a, b := setup(t, 1)
+	b.info()
+	a.remember()
+	b.remember()
+	a.raw("FLUSHDB")
+	a.check(false)
+	a.advance(time.Second)
+	a.check(true)
+	a.raw("FLUSHDB")
+	b.equal(b.check(false), afterLoss)
+}
+
 func TestGateConcernsOneDatabaseAndPrefix(t *testing.T) {
 	a, b := setup(t, 1)
 	a.remember()

@@ -3,6 +3,7 @@ package script
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 )
 
 // A Journal is what a call has stored in Redis, or has read there. A server that keeps its journals can put a semaphore
@@ -50,6 +51,11 @@ func (r Record) IsZero() bool { return r.packed == "" }
 
 // Holder returns the ID of the grant's holder.
 func (r Record) Holder() string { return holderOf(r.member) }
+
+// IsPersistent reports whether the grant has no lease.
+func (r Record) IsPersistent() bool {
+	return binary.LittleEndian.Uint64([]byte(r.packed[:8])) == math.Float64bits(math.Inf(1))
+}
 
 // Fence returns the grant's token and lowest slot.
 func (r Record) Fence() Fence {

@@ -2,11 +2,13 @@
 --
 -- Any number of servers restore at once, and each remembers another part of the truth. So a server first states what
 -- it knows, and every decision follows from all statements so far. The order of the servers then does not matter, and
--- neither does a step that runs twice. Keys.restored is a Hash with these statements. It expires soon after the restore.
+-- neither does a step that runs twice. Keys.restored is a Hash with these statements. It expires when even a late
+-- server should have restored.
 --
 --   field       value
 --   a slot      the newest version of a grant that has had the slot; all older ones have ended
 --   t + token   the stamp at which a server last saw that grant
+--   p + token   set once Redis has had that grant after the loss; if it is missing later, it has ended
 --   header      see the table header
 --
 -- A restore grants nothing and ends no lease, because another server may be about to put back a holder or a renewal.
@@ -15,7 +17,7 @@
 
 local Restore = {}
 
-local STATEMENTS_TTL_MS = '60000'
+local STATEMENTS_TTL_MS = '600000'
 
 -- The stages of a grant, in their order. A version of a grant is its token and its stage.
 local LEASED = 0
@@ -67,6 +69,10 @@ function Restore.load(arguments)
   closes_gate = arguments[4] == '1'
 
   local packed = redis.call('HGET', Keys.restored, 'header')
+  if packed and not Sem.is_stored() then
+    Keys.write('UNLINK', Keys.restored) -- the semaphore's keys were deleted or evicted since these statements
+    packed = false
+  end
   header = new_header()
   header_is_stored = packed ~= false
   is_needed = header_is_stored
@@ -153,7 +159,7 @@ local function adopt(state)
   end
 
   if state.exists and not Sem.exists then
-    local message = Lifecycle.create({capacity = 0, settings = {}})
+    local message = Lifecycle.create({capacity = 0, settings = {}, restored = true})
     if message then
       return message
     end
@@ -313,6 +319,10 @@ local function has_ended(grant)
   return false, seen
 end
 
+local function presence_field(grant)
+  return 'p' .. Util.decimal(grant.token)
+end
+
 -- sweep takes cursor, and removes the grants that have ended from one page of Keys.grants. It answers how many permits
 -- those had, and the cursor of the next page, or 0.
 function Restore.sweep(request)
@@ -335,13 +345,18 @@ function Restore.sweep(request)
   Work.spend(work)
 
   local removed = 0
+  local present = {}
   for _, grant in ipairs(grants) do
     if has_ended(grant) then
       Holders.load(grant.member)
       Grants.remove(Holders.get(grant.member))
       removed = removed + grant.permits
+    else
+      table.insert(present, presence_field(grant))
+      table.insert(present, '')
     end
   end
+  Keys.write_list('HSET', Keys.restored, present)
   if cursor ~= '0' then
     Work.left = 0 -- the following steps need the slots of all grants that have ended
   end
@@ -369,6 +384,7 @@ local function insert(grant)
   end
   Permits.take(grant.permits)
   Grants.write(grant)
+  Keys.write('HSET', Keys.restored, presence_field(grant), '')
 
   -- A holder has a grant or a waiter, but never both. The waiter's server finds out which when it queues it again.
   local waiter = Waiters.get(grant.member)
@@ -401,8 +417,12 @@ function Restore.grant(request)
   if current and current.token > grant.token then
     return 'number', 0
   end
-  if current and current.token == grant.token and not is_later_lease(grant, current, stamp, latest_sighting or 0) then
-    return 'number', 0
+  if current and current.token == grant.token then
+    if not is_later_lease(grant, current, stamp, latest_sighting or 0) then
+      return 'number', 0
+    end
+  elseif redis.call('HGET', Keys.restored, presence_field(grant)) then
+    return 'number', 0 -- this restore is late, and the holder has finished meanwhile
   end
 
   Sem.needs_refill = 1 -- for Slots.store

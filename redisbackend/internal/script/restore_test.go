@@ -121,6 +121,30 @@ func TestLateRestoreLeavesTheSlotToItsNewHolder(t *testing.T) {
 	a.want("1 0", release("y"), release("x"))
 }
 
+func TestLateRestoreBringsNoReleasedPermitBack(t *testing.T) {
+	for _, lostKeys := range [][]any{{"FLUSHDB"}, {"DEL", ":writes:a"}} {
+		a, b := setup(t, 1)
+		a.want("x@0", acquire("x"))
+		steps := a.recall()
+		a.raw(lostKeys...)
+		b.restore(steps)
+		b.want("1", release("x"))
+
+		a.equal(a.restore(steps), semaphore.Number(0))
+		a.want("y@0", acquire("y"))
+	}
+}
+
+func TestRestoreIgnoresTheLimitOnSemaphores(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.want("x@0", acquire("x"))
+	steps := a.recall()
+	a.raw("FLUSHDB")
+	a.raw("ZADD", a.layout.Registries()[0], 1, "deleted")
+	a.caller.Limits.MaxSemaphores = 1
+	a.equal(a.restore(steps), semaphore.Number(1))
+}
+
 func TestRepeatedCallHasTheRecordsOfItsGrants(t *testing.T) {
 	a, _ := setup(t, 1)
 	a.want("x@0", acquire("x"))
