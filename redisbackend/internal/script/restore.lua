@@ -8,7 +8,7 @@
 --   field       value
 --   a slot      the newest version of a grant that has had the slot; all older ones have ended
 --   t + token   the stamp at which a server last saw that grant
---   p + token   set once Redis has had that grant after the loss; if it is missing later, it has ended
+--   p + version set once Redis has had that version after the loss; if it is missing later, it has ended
 --   header      see the table header
 --
 -- A restore grants nothing and ends no lease, because another server may be about to put back a holder or a renewal.
@@ -320,7 +320,7 @@ local function has_ended(grant)
 end
 
 local function presence_field(grant)
-  return 'p' .. Util.decimal(grant.token)
+  return 'p' .. struct.pack(VERSION, grant.token, stage_of(grant))
 end
 
 -- sweep takes cursor, and removes the grants that have ended from one page of Keys.grants. It answers how many permits
