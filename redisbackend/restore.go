@@ -255,6 +255,7 @@ func (j job) call(ctx context.Context, steps []*script.Op) ([]script.Result, err
 		if call.err != nil {
 			return nil, call.err
 		}
+		j.env.report(j.name, call.reply)
 		j.count(func(t *tally) { t.lastStamp = max(t.lastStamp, call.reply.Journal.Stamp) })
 
 		// Redis has done away with the queue, so it has no events for the workers.

@@ -373,6 +373,16 @@ func TestRedisModeRestoresASemaphoreWhoseKeysWereDeleted(t *testing.T) {
 	wantLogged(t, lock.server, restored)
 }
 
+func TestRedisModeRestoresLostSettingsAndReportsTheRecovery(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	lock := newHeldLock(t, r.URL())
+	r.MustDo(t, "DEL", "sem:k:meta")
+	lock.server.AwaitLog("Redis has lost a key of a semaphore")
+	lock.holder.Want(nil, "SEM.ACQUIRE", "k")
+	lock.holder.Want(1, "SEM.RELEASE", "k", "a")
+}
+
 // These are the two procedures of docs/guides/redis.md.
 func TestRedisModeFlushAndBackupTakeEffectWhileAllServersAreStopped(t *testing.T) {
 	t.Parallel()
@@ -394,7 +404,10 @@ func TestRedisModeFlushAndBackupTakeEffectWhileAllServersAreStopped(t *testing.T
 	c.MustDo("SEM.RESIZE", "k", 2)
 	c.Acquire("k", "LEASE", forever)
 
-	c = whileStopped(func() { r.MustDo(t, "FLUSHDB") })
+	c = whileStopped(func() {
+		r.MustDo(t, "FLUSHDB")
+		r.MustDo(t, "SAVE")
+	})
 	wantError(c, "NOSEM", "SEM.INFO", "k")
 	c.Want("OK", "SEM.CREATE", "later", 1)
 
