@@ -26,7 +26,7 @@ local ENDED = 2
 
 local VERSION = '<dB'
 local SIGHTING = '<ddi' -- stamp, token, slot; then the record, unless the grant has ended
-local HEADER = '<ddddBd'
+local HEADER = '<dddBd'
 
 -- THROTTLE and the other lists name the fields of Sem that a restore takes over. All others follow from the keys.
 local THROTTLE = {'throttled', 'rate_level', 'budget_level', 'refilled_us', 'paused_until_us'}
@@ -50,7 +50,6 @@ local function new_header()
   return {
     -- Of the state that a server has put back, or 0.
     state_stamp = 0,
-    state_revision = 0,
 
     -- The latest horizon: a grant with a token up to horizon_token has ended, unless it was seen at horizon_stamp or later.
     horizon_stamp = 0,
@@ -77,7 +76,7 @@ function Restore.load(arguments)
   header_is_stored = packed ~= false
   is_needed = header_is_stored
   if packed then
-    header.state_stamp, header.state_revision, header.horizon_stamp, header.horizon_token,
+    header.state_stamp, header.horizon_stamp, header.horizon_token,
       header.was_missing, header.cleared_at = struct.unpack(HEADER, packed)
   end
   if header.cleared_at ~= Gate.closed_at() then
@@ -98,7 +97,7 @@ function Restore.store()
     Sem.needs_refill = 1
   end
 
-  local packed = struct.pack(HEADER, header.state_stamp, header.state_revision, header.horizon_stamp, header.horizon_token,
+  local packed = struct.pack(HEADER, header.state_stamp, header.horizon_stamp, header.horizon_token,
     header.was_missing, header.cleared_at)
   Keys.write('HSET', Keys.restored, 'header', packed)
   Keys.write('PEXPIRE', Keys.restored, STATEMENTS_TTL_MS)
@@ -138,7 +137,8 @@ local function is_newer(state, request)
   end
 
   -- If this restore is late, a request may have created the semaphore anew. That must not replace an operator's settings.
-  local is_new_since_loss = Sem.revision ~= header.state_revision and not is_kept(request.stamp)
+  -- But once a server has put the semaphore back, an implicit one follows a deletion.
+  local is_new_since_loss = header.state_stamp == 0 and not is_kept(request.stamp)
   return is_new_since_loss and Sem.implicit == 1 and state.exists and state.implicit == 0
 end
 
@@ -200,7 +200,6 @@ function Restore.state(request)
       return 'error', message
     end
     header.state_stamp = request.stamp
-    header.state_revision = Sem.revision
   end
   if state.last_token > Sem.last_token then
     Sem.last_token = state.last_token

@@ -135,6 +135,16 @@ func TestLateRestoreBringsNoReleasedPermitBack(t *testing.T) {
 	}
 }
 
+func TestLateRestoreUndoesNoDeletion(t *testing.T) {
+	a, b := setup(t, 8)
+	steps := a.recall()
+	a.raw("FLUSHDB")
+	b.restore(steps)
+	b.want("1 x@0", semaphore.Delete{}, withCapacity("x", 1))
+	a.restore(steps)
+	a.want("nil", acquire("y"))
+}
+
 func TestRestoreIgnoresTheLimitOnSemaphores(t *testing.T) {
 	a, _ := setup(t, 1)
 	a.want("x@0", acquire("x"))
