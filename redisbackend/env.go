@@ -29,7 +29,8 @@ type env struct {
 	maxBlocking  time.Duration
 	leaveTimeout time.Duration
 
-	contended  chan string // semaphores whose queue competes with raw clients; see rawclients.go
+	contended  chan string   // semaphores whose queue competes with raw clients; see rawclients.go
+	restored   chan struct{} // tells the reconciler that a restore has ended
 	admissions admissionControl
 
 	sequence   atomic.Uint64 // numbers calls and tickets
@@ -53,6 +54,7 @@ func newEnv(cfg Config) (*env, error) {
 		maxBlocking:  maxBlocking,
 		leaveTimeout: leaveTimeout,
 		contended:    make(chan string, maxContended),
+		restored:     make(chan struct{}, 1),
 		caller: script.Caller{
 			ID:       fmt.Sprintf("%016x", rand.Uint64()),
 			Database: cfg.Redis.Target.DB,

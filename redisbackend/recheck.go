@@ -15,7 +15,7 @@ import (
 
 const (
 	// recheckInterval is how long a server may take to learn what has happened without it.
-	recheckInterval = 8 * time.Second
+	recheckInterval = 9 * time.Second
 	// recheckRetry is the pause after a pass that has failed.
 	recheckRetry = time.Second
 	// recheckPause is the pause per idle semaphore. With it, both passes send fewer commands a second than the reconciler.

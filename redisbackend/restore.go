@@ -58,6 +58,10 @@ func (r *restorer) run(ctx context.Context) {
 			}
 		}
 		r.report(time.Since(began))
+		select {
+		case r.env.restored <- struct{}{}:
+		default:
+		}
 	}
 }
 

@@ -383,6 +383,14 @@ func TestRedisModeRestoresLostSettingsAndReportsTheRecovery(t *testing.T) {
 	lock.holder.Want(1, "SEM.RELEASE", "k", "a")
 }
 
+func TestRedisModeRawClientsGetPermitsAgainAfterARestore(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	testserver.StartRedisMode(t, r.URL(), "--reconcile-every", "1h").Dial().Want("OK", "SEM.CREATE", "k", 2)
+	r.MustDo(t, "FLUSHDB")
+	redismode.AwaitPermits(t, r, 2, 0)
+}
+
 // These are the two procedures of docs/guides/redis.md.
 func TestRedisModeFlushAndBackupTakeEffectWhileAllServersAreStopped(t *testing.T) {
 	t.Parallel()
