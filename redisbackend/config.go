@@ -33,6 +33,10 @@ type Config struct {
 // Target says where Redis is: one server, the Sentinels of a master, or the nodes of a Redis Cluster.
 type Target = conn.Target
 
+// FailoverLease is the default lease for a Redis that can fail over. With Sentinel's defaults, nobody can renew for over
+// 30 seconds, and a holder may have used a third of its lease before.
+const FailoverLease = 90 * time.Second
+
 // ParseURL parses the value of --redis. Its errors never contain the password.
 func ParseURL(url string) (Target, error) { return conn.ParseURL(url) }
 

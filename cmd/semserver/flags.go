@@ -78,7 +78,8 @@ func (c *config) securityFlags() *pflag.FlagSet {
 func (c *config) semaphoreFlags() *pflag.FlagSet {
 	f := newSection("Semaphores")
 	s := &c.server
-	f.Var(duration(&s.Limits.DefaultLease), "default-lease", "Lease duration if neither the request nor the semaphore sets one")
+	f.Var(optionalDuration(&c.defaultLease), "default-lease", "Lease duration if neither the request nor the semaphore sets one "+
+		"(default: 30s; with Sentinel or a Redis Cluster, 90s or a lower --max-lease)")
 	testFlag(f, duration(&s.Limits.DefaultIdle), "default-idle", "How long to keep an unused semaphore that SEM.ACQUIRE created")
 	f.Var(duration(&s.MaxLease), "max-lease", "Longest LEASE that a client may request; less than the default also rejects PERSIST")
 	f.Var(duration(&s.MaxWait), "max-wait", "Longest WAIT that may block a connection. ASYNC waits have no limit")
@@ -127,6 +128,6 @@ func (c *config) redisFlags() *pflag.FlagSet {
 	f.Var(duration(&r.Redis.Timeout), "redis-timeout", "Timeout for connecting to Redis and for each reply")
 	f.BoolVar(&r.Redis.IgnoreReplicas, "redis-ignore-replicas", false, "Answer before Redis's replicas have a grant; faster, but a failover can then exceed a limit")
 	testFlag(f, duration(&r.ReconcileEvery), "reconcile-every", "Interval between checks for lost permits")
-	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore's List of free permits must stay unchanged before its lost permits are restored")
+	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore's List of free permits must stay unchanged before its lost permits are restored; a busy one takes 21 times as long")
 	return f
 }

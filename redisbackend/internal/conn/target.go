@@ -31,6 +31,9 @@ type Target struct {
 	Password string
 }
 
+// CanFailOver reports whether the deployment replaces a master that has failed.
+func (t Target) CanFailOver() bool { return t.Mode == Sentinel || t.Mode == Cluster }
+
 // ParseURL parses a URL of one of these forms. "rediss" in place of "redis" selects TLS.
 //
 //	redis://[user:password@]host[:port][/db]
