@@ -292,10 +292,29 @@ function Grants.describe(grant)
   }
 end
 
+local function range(key, min, max, limit)
+  return redis.call('ZRANGEBYSCORE', key, min, max, 'LIMIT', '0', Util.decimal(limit))
+end
+
+-- find_due returns up to limit members whose score has passed.
+local function find_due(key, limit)
+  local last_ms = Util.decimal(Call.now - 1)
+  if key ~= Keys.holders or Permits.held <= Sem.granted_permits then
+    return range(key, '-inf', last_ms, limit)
+  end
+
+  -- Live raw holders with scores in seconds lie between these two ranges, and could fill every page.
+  local due = range(key, '-inf', string.format('%.3f', (Call.now - 1) / 1000), limit)
+  for _, member in ipairs(range(key, Util.decimal(Record.MAX_SECONDS), last_ms, limit - #due)) do
+    table.insert(due, member)
+  end
+  return due
+end
+
 -- expire_due expires the members of Keys.holders or Keys.leases whose score has passed, up to the work limit.
 function Grants.expire_due(key)
   local limit = Work.page_size(Work.RECORD)
-  local due = redis.call('ZRANGEBYSCORE', key, '-inf', Util.decimal(Call.now - 1), 'LIMIT', '0', Util.decimal(limit))
+  local due = find_due(key, limit)
   if #due == limit then
     Work.fall_behind()
   end

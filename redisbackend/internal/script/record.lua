@@ -119,8 +119,21 @@ function Record.token(record)
   return (select(8, struct.unpack(TERMS_AND_FENCE, record)))
 end
 
+-- A score from MIN_SECONDS up to MAX_SECONDS is a Unix time in seconds. In milliseconds, it would be before 1974.
+Record.MIN_SECONDS = 1e9
+Record.MAX_SECONDS = 1e11
+
+-- score_ms converts a raw client's score to milliseconds, if it is in seconds.
+function Record.score_ms(score)
+  if score >= Record.MIN_SECONDS and score < Record.MAX_SECONDS then
+    return math.ceil(1000 * score)
+  end
+  return score
+end
+
 -- raw returns the grant that stands for a raw client's member of Keys.holders.
 function Record.raw(member, score)
+  score = Record.score_ms(score)
   return {
     member = member,
     score = score,
