@@ -22,10 +22,11 @@ const (
 
 // Engine implements [semaphore.Backend] on Redis. It is safe for concurrent use.
 type Engine struct {
-	env      *env
-	client   *conn.Client
-	registry registry
-	workers  *workers
+	env         *env
+	client      *conn.Client
+	registry    registry
+	replenisher *replenisher
+	workers     *workers
 
 	halted     context.Context // done when requests should no longer wait for Redis
 	halt       context.CancelFunc
@@ -78,7 +79,9 @@ func Open(cfg Config) (*Engine, error) {
 		e.workers.run(e.halted)
 		e.client.Close() // this also frees the callers of Do that are reading a reply
 	})
-	e.background.Go(func() { newReconciler(env, e.client.Redis(), e.workers).run(e.halted) })
+	e.replenisher = newReplenisher(env, e.client.Redis(), e.workers)
+	e.background.Go(func() { e.replenisher.run(e.halted) })
+	e.background.Go(func() { newReconciler(e.replenisher, e.client.Redis()).run(e.halted) })
 	for range reservers {
 		e.background.Go(func() { reservePermits(e.halted, env, e.client.Redis(), e.workers) })
 	}
@@ -92,18 +95,23 @@ func Open(cfg Config) (*Engine, error) {
 }
 
 // Do implements [semaphore.Backend]. Requests for one semaphore keep their order. Requests for different
-// semaphores travel together and take effect in any order, except that a Scan acts as a barrier.
+// semaphores travel together and take effect in any order, except that a Scan or a Reconcile acts as a barrier.
 func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 	replies := make([]semaphore.Reply, len(requests))
 	began := time.Now()
 	first := 0 // index of the first request that has not been executed
 	for i, request := range requests {
-		scan, isScan := request.(semaphore.Scan)
-		if !isScan {
+		switch request := request.(type) {
+		case semaphore.Scan:
+			e.workers.do(requests[first:i], replies[first:i], began)
+			replies[i] = e.registry.scan(e.halted, request, began, e.env.Hold)
+		case semaphore.Reconcile:
+			e.workers.do(requests[first:i], replies[first:i], began)
+			replies[i] = e.replenisher.reconcile(e.halted, request, began)
+			began = time.Now() // its wait must not use up the Hold of the following requests
+		default:
 			continue
 		}
-		e.workers.do(requests[first:i], replies[first:i], began)
-		replies[i] = e.registry.scan(e.halted, scan, began, e.env.Hold)
 		first = i + 1
 	}
 	e.workers.do(requests[first:], replies[first:], began)

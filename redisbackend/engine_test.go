@@ -270,7 +270,7 @@ func TestReconcilerPassEndsWhileNewNamesKeepComing(t *testing.T) {
 			createIdle(walkBatch / 2)
 		}
 	}))
-	if err := newReconciler(e.workers.env, client, e.workers).pass(t.Context()); err != nil {
+	if err := newReconciler(e.replenisher, client).pass(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := metrics.ToFloat64(m.removed); got != existing {
@@ -282,7 +282,7 @@ func TestReconcilerYieldsToAnotherServer(t *testing.T) {
 	r, m := redisd.Run(t), NewMetrics(nil)
 	configure := func(c *Config) { c.ReconcileEvery, c.Metrics = time.Hour, m }
 	for _, e := range []*Engine{open(t, r.URL(), configure), open(t, r.URL(), configure)} {
-		if err := newReconciler(e.workers.env, e.client.Redis(), e.workers).pass(t.Context()); err != nil {
+		if err := newReconciler(e.replenisher, e.client.Redis()).pass(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}

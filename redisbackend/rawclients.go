@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/redisbackend/internal/conn"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 )
 
 // reservers is the number of connections that may block in BLMOVE. Contended semaphores share them.
@@ -20,7 +21,8 @@ const maxContended = 1024
 // clients that were blocked before it, which wait 30 s in the documented recipe.
 const reserveTimeout = 35 * time.Second
 
-// reservePermits keeps raw clients from starving the wait queue, until ctx is done.
+// reservePermits keeps raw clients from starving the wait queue, and from passing a surplus permit around, until ctx
+// is done.
 //
 // When a raw client pushes a permit, Redis hands it straight to the next client in BRPOP, so no function call ever
 // sees it. The server therefore blocks among these clients, with a BLMOVE into the semaphore's List of reserved
@@ -53,10 +55,10 @@ func reservePermit(ctx context.Context, env *env, client redis.UniversalClient, 
 	w := workers.lock(name)
 	defer w.unlockAndSubmit()
 	w.reserving = false
-	// Call Redis, which grants the reserved permit to a waiter. If raw clients still compete, the reply starts the
+	// Call Redis, which gives the reserved permit to a waiter, or drops it. If another is needed, the reply starts the
 	// next attempt. Do not call after a failure, or a BLMOVE that keeps failing would cause a busy loop.
 	if !failed {
-		w.callWanted = true
+		w.pending = append(w.pending, internalOp(script.Maintain{Key: name}))
 	}
 }
 

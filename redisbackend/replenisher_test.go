@@ -2,11 +2,11 @@ package redisbackend
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
-	metrics "github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
@@ -48,23 +48,22 @@ func (g graceHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// shortfall is a semaphore k with capacity 3 and no free permit. "ours" holds one permit, and the raw client "raw"
+// leak is a semaphore k with capacity 3 and no free permit. "ours" holds one permit, and the raw client "raw"
 // another. A second raw client has popped the last permit, and has not sent its ZADD.
-type shortfall struct {
+type leak struct {
 	t      *testing.T
 	ctx    context.Context // of the reconciler
 	redis  *redisd.Server
 	engine *Engine
 }
 
-func newShortfall(t *testing.T) *shortfall {
+func newLeak(t *testing.T) *leak {
 	r := redisd.Run(t)
 	e := open(t, r.URL(), func(c *Config) {
 		c.ReconcileEvery = time.Hour
 		c.ReconcileGrace = 100 * time.Millisecond
-		c.Metrics = NewMetrics(nil)
 	})
-	s := &shortfall{t: t, ctx: t.Context(), redis: r, engine: e}
+	s := &leak{t: t, ctx: t.Context(), redis: r, engine: e}
 
 	s.do(semaphore.Create{Key: "k", Capacity: 3})
 	s.acquire("ours", 1)
@@ -73,41 +72,41 @@ func newShortfall(t *testing.T) *shortfall {
 	return s
 }
 
-func (s *shortfall) do(request semaphore.Request) {
+func (s *leak) do(request semaphore.Request) {
 	if reply := one(s.engine, request); reply.Err != nil {
 		s.t.Fatalf("%+v: %v", request, reply.Err)
 	}
 }
 
 // acquire returns as soon as the holder has its permits or is in the queue.
-func (s *shortfall) acquire(holder string, permits int64) {
+func (s *leak) acquire(holder string, permits int64) {
 	s.do(semaphore.Acquire{Key: "k", Holder: holder, Permits: permits, Lease: time.Hour, Wait: time.Hour})
 }
 
-func (s *shortfall) release(holder string) { s.do(semaphore.Release{Key: "k", Holder: holder}) }
+func (s *leak) release(holder string) { s.do(semaphore.Release{Key: "k", Holder: holder}) }
 
-func (s *shortfall) renew() { s.do(semaphore.Renew{Key: "k", Holder: "ours", Lease: 2 * time.Hour}) }
+func (s *leak) renew() { s.do(semaphore.Renew{Key: "k", Holder: "ours", Lease: 2 * time.Hour}) }
 
-func (s *shortfall) zadd(holder string) {
+func (s *leak) zadd(holder string) {
 	s.redis.MustDo(s.t, "ZADD", "sem:k:holders", time.Now().Add(time.Hour).UnixMilli(), holder)
 }
 
 // zrem is the first half of a release in two commands.
-func (s *shortfall) zrem(holder string) { s.redis.MustDo(s.t, "ZREM", "sem:k:holders", holder) }
+func (s *leak) zrem(holder string) { s.redis.MustDo(s.t, "ZREM", "sem:k:holders", holder) }
 
 // restore runs one grace period with the actions, and checks how many permits the reconciler has restored.
-func (s *shortfall) restore(want float64, actions map[string]func()) {
+func (s *leak) restore(want int64, actions map[string]func()) {
 	s.t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: s.redis.Addr})
 	defer client.Close()
 	client.AddHook(graceHook{actions: actions, seen: map[string]int{}})
 	planned := len(actions)
 
-	err := newReconciler(s.engine.env, client, s.engine.workers).replenish(s.ctx, "k")
-	if err != nil && s.ctx.Err() == nil {
+	got, err := newReplenisher(s.engine.env, client, s.engine.workers).replenishIfQuiet(s.ctx, "k")
+	if err != nil && !errors.Is(err, errInUse) && s.ctx.Err() == nil {
 		s.t.Fatal(err)
 	}
-	if got := metrics.ToFloat64(s.engine.env.Metrics.reconciled); got != want {
+	if got != want {
 		s.t.Errorf("restored %v permits, want %v", got, want)
 	}
 	if len(actions) == planned {
@@ -118,12 +117,12 @@ func (s *shortfall) restore(want float64, actions map[string]func()) {
 func TestReconcilerRestoresALostPermit(t *testing.T) {
 	t.Parallel()
 	t.Run("beside renewals", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		s.restore(1, map[string]func(){early: s.renew, inSecondHalf: s.renew})
 	})
 
 	t.Run("while permits go straight to waiters", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		s.acquire("first", 1)
 		s.acquire("second", 1)
 		s.restore(1, map[string]func(){
@@ -136,7 +135,7 @@ func TestReconcilerRestoresALostPermit(t *testing.T) {
 func TestReconcilerInventsNoPermit(t *testing.T) {
 	t.Parallel()
 	t.Run("if a permit has passed through the List", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		s.zadd("slow")
 		s.restore(0, map[string]func(){beforeFirstCount: func() {
 			s.release("ours")
@@ -145,13 +144,13 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 	})
 
 	t.Run("for a client that stalls after its ZREM", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		s.zadd("slow")
 		s.restore(0, map[string]func(){early: func() { s.zrem("raw") }})
 	})
 
 	t.Run("if a slow ZADD hides a later ZREM", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		s.restore(0, map[string]func(){
 			inSecondHalf: func() { s.zadd("slow") },
 			late:         func() { s.zrem("raw") },
@@ -159,13 +158,13 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 	})
 
 	t.Run("for a ZREM after the last count", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		s.zadd("slow")
 		s.restore(0, map[string]func(){afterLastCount: func() { s.zrem("raw") }})
 	})
 
 	t.Run("if a higher capacity hides a ZREM", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		s.zadd("slow")
 		s.acquire("waiter", 1)
 		s.restore(0, map[string]func(){inSecondHalf: func() {
@@ -175,7 +174,7 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 	})
 
 	t.Run("if the grant of a reserved permit hides a ZREM", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		s.acquire("waiter", 2)
 		s.redis.MustDo(t, "RPUSH", "sem:k:reserved", 1) // the last permit went here, and not to a raw client
 		s.restore(0, map[string]func(){inSecondHalf: func() {
@@ -185,7 +184,7 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 	})
 
 	t.Run("if the server stops", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		ctx, halt := context.WithCancel(t.Context())
 		defer halt()
 		s.ctx = ctx
@@ -193,7 +192,51 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 	})
 
 	t.Run("and reports no error, if the semaphore is deleted", func(t *testing.T) {
-		s := newShortfall(t)
+		s := newLeak(t)
 		s.restore(0, map[string]func(){early: func() { s.do(semaphore.Delete{Key: "k", Force: true}) }})
 	})
+}
+
+// The semaphore was busy, and now all its permits are with clients that have paused.
+func TestQuietListOfABusySemaphoreProvesALossOnlyBesideAFreePermit(t *testing.T) {
+	t.Parallel()
+	s := newLeak(t)
+	r := newReplenisher(s.engine.env, s.engine.client.Redis(), s.engine.workers)
+	r.busyAt["k"] = time.Now().Add(time.Hour) // however slow the machine is
+	for want := range int64(2) {
+		if got, err := r.tryGrace(t.Context(), "k"); got != want || err != nil {
+			t.Errorf("restored %d permits with the error %v, want %d", got, err, want)
+		}
+		s.release("ours")
+	}
+}
+
+func TestShortfallTellsLostPermitsFromSlowClients(t *testing.T) {
+	const windowsPerPause = 100 // 30 s
+	during := func(first, window int) int64 {
+		if window >= first && window < first+windowsPerPause {
+			return 1
+		}
+		return 0
+	}
+	for name, tt := range map[string]struct {
+		readings func(window int) []int64
+		want     int64
+	}{
+		"two lost beside healthy clients": {func(int) []int64 { return []int64{2, 2, 3, 2, 4} }, 2},
+		"one lost beside a pause":         {func(w int) []int64 { return []int64{1 + during(50, w)} }, 1},
+		"overlapping pauses": {func(w int) []int64 {
+			return []int64{during(w/90*90, w) + during(w/90*90-90, w)}
+		}, 0},
+		"a permit that is back for an instant": {func(w int) []int64 { return []int64{1, 1, min(1, int64(w%150))} }, 0},
+		"healthy clients in every reading":     {func(int) []int64 { return []int64{7, 8, 8, 9, 8} }, 0},
+	} {
+		var s shortfall
+		for s.windows < maxWindows && s.lost() == 0 {
+			s.add(tt.readings(s.windows))
+		}
+		if got := s.lost(); got != tt.want || s.windows < lostAfterWindows {
+			t.Errorf("%s: got %d lost permits after %d windows, want %d", name, got, s.windows, tt.want)
+		}
+	}
 }

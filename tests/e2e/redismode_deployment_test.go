@@ -134,7 +134,7 @@ func TestRedisModeNeedsExactlyTheDocumentedCommands(t *testing.T) {
 }
 
 // If only a part of a transaction worked, the reconciler could restore the permit of a raw client that is alive.
-func TestRedisModeRestoresNoPermitWithoutTransactions(t *testing.T) {
+func TestRedisModeRestoresAPermitOnlySlowlyWithoutTransactions(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"WATCH", "MULTI", "EXEC"} {
 		t.Run(command, func(t *testing.T) {
@@ -145,7 +145,7 @@ func TestRedisModeRestoresNoPermitWithoutTransactions(t *testing.T) {
 
 			redismode.DialRaw(t, r).Leak()
 			server.AwaitLog("does not have the command " + command)
-			c.Want(1, "SEM.RECONCILE", "k")
+			c.Acquire("k", "WAIT", redismode.Forever) // the rule for a busy semaphore needs no transaction
 		})
 	}
 }

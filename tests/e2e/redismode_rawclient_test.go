@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -111,6 +112,77 @@ func TestRedisModeReconcileCommandAsksForTheCapacityOfRawKeys(t *testing.T) {
 
 	c.Want("NOSEM no such semaphore; add CAPACITY to adopt one that was created directly in Redis", "SEM.RECONCILE", "k")
 	c.Want(1, "SEM.RECONCILE", "k", "CAPACITY", 3)
+}
+
+// startRawJobs creates k with capacity 4, and keeps it so busy that its List is always empty. Each client is between
+// BRPOP and ZADD for gap.
+func startRawJobs(t *testing.T, r *redisd.Server, servers testserver.Nodes, gap time.Duration) *redismode.Load {
+	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 4})
+	for i := range 8 {
+		raw := redismode.DialRaw(t, r)
+		l.Loop(fmt.Sprint("raw", i), func(holder string) error {
+			if _, err := raw.Do("BRPOP", raw.Permits, 0); err != nil {
+				return err
+			}
+			time.Sleep(gap)
+			if _, err := raw.Do("ZADD", "sem:k:holders", "inf", holder); err != nil {
+				return err
+			}
+			time.Sleep(50 * time.Millisecond)
+			l.Use(1)
+			return raw.Return(holder)
+		})
+	}
+	return l
+}
+
+func TestRedisModeReconcileCommandAddsNoPermitBesideBusyRawClients(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	servers := redismode.StartServers(t, 1, r.URL())
+	l := startRawJobs(t, r, servers, 50*time.Millisecond)
+	c := servers[0].Dial()
+	for range 10 {
+		c.Want(0, "SEM.RECONCILE", "k")
+		time.Sleep(10 * time.Millisecond)
+	}
+	l.Stop()
+	redismode.AwaitPermits(t, r, 4, 0)
+}
+
+func TestRedisModeRepairsABusySemaphoreOnce(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	servers := redismode.StartServers(t, 2, r.URL(), "--reconcile-every", "100ms", "--reconcile-grace", "400ms")
+	l := startRawJobs(t, r, servers, 0)
+	r.MustDo(t, "BRPOP", "sem:k:permits", 0)
+
+	c := servers[0].Dial()
+	c.AwaitInfo("k", "reconciled", 1)
+	l.Stop()
+	redismode.AwaitPermits(t, r, 4, 0)
+}
+
+func TestRedisModeLowerCapacityAppliesToBusyRawClients(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	servers := redismode.StartServers(t, 1, r.URL(), "--reconcile-every", "100ms")
+	l := startRawJobs(t, r, servers, 0)
+	c := servers[0].Dial()
+	c.AwaitInfo("k", "in_use", 4)
+
+	c.MustDo("SEM.RESIZE", "k", 1)
+	testutil.Await(t, func() error {
+		for range 20 {
+			if held := r.MustDo(t, "ZCARD", "sem:k:holders").(int64); held > 1 {
+				return fmt.Errorf("%d permits are held, want 1", held)
+			}
+			time.Sleep(5 * time.Millisecond)
+		}
+		return nil
+	})
+	l.Stop()
+	redismode.AwaitPermits(t, r, 1, 0)
 }
 
 func TestRedisModeReconcileCommandRefillsTheList(t *testing.T) {

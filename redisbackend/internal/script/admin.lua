@@ -169,14 +169,20 @@ function Admin.maintain()
   if Work.behind then
     return 'deferred'
   end
-  Permits.free = Permits.available()
+  Permits.drop_surplus()
+
+  -- Raw clients can hand a surplus permit straight to each other. The server then has to take it from among them.
+  if Permits.held > Sem.capacity and Permits.held > Sem.granted_permits and not Permits.closed then
+    Reply.add('raw_surplus', true)
+  end
   return 'number', Permits.missing()
 end
 
--- reconcile takes adopt and capacity. If adopt is set, it creates a missing semaphore with that capacity.
+-- reconcile takes adopt, capacity, lost and if_reconciled. If adopt is set, it creates a missing semaphore with that
+-- capacity. It drops surplus permits, and restores up to lost missing ones. It restores none if another server has done
+-- so since Sem.reconciled was if_reconciled, unless that is -1.
 --
--- It makes the free and the held permits add up to the capacity. It answers how many permits have become free,
--- including those of the leases that housekeeping has just expired.
+-- It answers how many permits have become free, including those of the leases that housekeeping has just expired.
 function Admin.reconcile(request)
   local free_before = Permits.free - Housekeeping.reclaimed
   if not Sem.exists then
@@ -193,7 +199,11 @@ function Admin.reconcile(request)
   end
 
   -- During a recovery, a missing permit may belong to a raw client whose member was lost.
-  local missing = Permits.closed and 0 or Permits.missing()
+  local is_outdated = request.if_reconciled ~= -1 and request.if_reconciled ~= Sem.reconciled
+  local missing = 0
+  if not Permits.closed and not is_outdated then
+    missing = math.min(request.lost, Permits.missing())
+  end
   local may_fill = missing == 0 or Work.allows(Permits.fill_work(missing))
   if Work.behind or not may_fill then
     Housekeeping.reclaimed = math.max(0, Permits.free - free_before) -- the server adds these to the result

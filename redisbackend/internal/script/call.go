@@ -312,7 +312,12 @@ func (s *Session) appendRequest(b []byte, op *Op) []byte {
 	case Maintain:
 		return appendMap(b, fields{{"op", "maintain"}})
 	case semaphore.Reconcile:
-		return appendMap(b, fields{{"op", "reconcile"}, {"adopt", r.Adopt}, {"capacity", r.Capacity}})
+		return appendMap(b, fields{{"op", "reconcile"}, {"adopt", r.Adopt}, {"capacity", r.Capacity}, {"lost", 0}, {"if_reconciled", -1}})
+	case Replenish:
+		if r.Lost == 0 {
+			r = Replenish{Lost: MaxCapacity, IfReconciled: -1}
+		}
+		return appendMap(b, fields{{"op", "reconcile"}, {"lost", r.Lost}, {"if_reconciled", r.IfReconciled}})
 	case semaphore.Inspect:
 		return appendMap(b, fields{{"op", "info"}})
 	case semaphore.Holders:

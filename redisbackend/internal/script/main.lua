@@ -212,7 +212,7 @@ local function report_schedule(timer_ms)
   end
 
   -- If QUARANTINE was lowered, a permit can become free before its score.
-  local due_at = tonumber(first_score)
+  local due_at = Record.score_ms(tonumber(first_score))
   if Sem.has_leases == 1 then
     local first_lease_end = redis.call('ZRANGE', Keys.leases, '0', '0', 'WITHSCORES')[2]
     due_at = math.min(due_at, tonumber(first_lease_end) or due_at)
@@ -422,6 +422,19 @@ register('_call_oom', execute_once, true, 'allow-oom')
 -- Holders depend on a restore, so it may exceed maxmemory.
 register('_restore', restore, false, 'allow-oom')
 register('_recall', recall, false, 'allow-oom')
+
+-- The reconciler calls this function many times a second while permits are missing. It answers a Reading; see probe.go.
+redis.register_function({
+  function_name = LIBRARY .. '_read_permits',
+  flags = {'no-writes', 'allow-oom'},
+  callback = function(keys)
+    copy_globals()
+    Keys.bind(keys)
+    Sem.load()
+    Permits.load()
+    return {Permits.missing(), Permits.free, Sem.reconciled}
+  end,
+})
 
 -- A health check calls this function for each of the server's watermarks. Caller.Touch in call.go has the arguments.
 redis.register_function({

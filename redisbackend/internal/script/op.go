@@ -44,6 +44,19 @@ type Maintain struct{ Key string }
 // Semaphore returns the key.
 func (m Maintain) Semaphore() string { return m.Key }
 
+// Replenish restores missing permits, which a Reconcile does not. Its caller must know that they are lost, and not with
+// a raw client that is between BRPOP and ZADD. The result is that of a Reconcile.
+type Replenish struct {
+	Key string
+	// Lost is how many permits to restore at most, or 0 for all.
+	Lost int64
+	// IfReconciled is a recent Reading.Reconciled. If Lost is set, and permits were restored since then, none is.
+	IfReconciled int64
+}
+
+// Semaphore returns the key.
+func (r Replenish) Semaphore() string { return r.Key }
+
 // Holder returns the holder that the operation is about, or "".
 func (op *Op) Holder() string {
 	switch r := op.Request.(type) {

@@ -44,6 +44,16 @@ function Permits.available()
   return math.min(Permits.free, Permits.unheld())
 end
 
+-- drop_surplus removes the free permits for which the capacity has no room. A raw client between its two steps can only
+-- hide a surplus, so this never removes too many.
+function Permits.drop_surplus()
+  -- Permits.load takes Keys.reserved for empty if the other keys add up, as they do when it has the last surplus permit.
+  local known = reserved
+  reserved = redis.call('LLEN', Keys.reserved)
+  Permits.free = Permits.free + reserved - known
+  Permits.free = Permits.available()
+end
+
 -- missing returns how many permits are neither free nor held. A raw client has popped them, and has either
 -- crashed or not yet sent its ZADD.
 function Permits.missing()

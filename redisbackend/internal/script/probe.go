@@ -2,6 +2,18 @@ package script
 
 import "time"
 
+// A Reading is a look at the permits of a semaphore, all at one instant.
+type Reading struct {
+	Missing    int64
+	Free       int64
+	Reconciled int64 // a counter that rises whenever permits are restored
+}
+
+// ReadPermits returns the function whose reply has the fields of a Reading, and its keys.
+func (c Caller) ReadPermits(name string) (function string, keys []string) {
+	return c.Library.Name + "_read_permits", c.Layout.keys(name, c.ID)
+}
+
 // Probe holds the results of three plain reads of a semaphore. They cost Redis a fraction of a function call.
 type Probe struct {
 	State State
@@ -28,6 +40,10 @@ func (p Probe) NeedsMaintenance(now time.Time) bool {
 	}
 	// Expired holders count as neither free nor live, so they show as a shortfall.
 	if p.Free != max(0, capacity-p.Live) {
+		return true
+	}
+	hasRawSurplus := p.Live > capacity && p.Live > p.State.dense(grantedOffset)
+	if hasRawSurplus {
 		return true
 	}
 	if queueDueAt > 0 && now.UnixMilli() > queueDueAt {

@@ -30,6 +30,27 @@ func TestRawHolderCanHaveAnyScore(t *testing.T) {
 	}
 }
 
+func TestRawHoldersWithScoresInSecondsKeepTheirPermits(t *testing.T) {
+	const holders = 2000 // more than a page of expiries
+	a := newFixture(t).server("a")
+	for i := range holders {
+		a.raw("ZADD", "k:holders", float64(a.now.Unix())+600.5, i)
+	}
+	a.raw("ZADD", "k:holders", a.now.Add(time.Minute).UnixMilli(), "milliseconds")
+	a.complete(semaphore.Create{Capacity: holders + 1})
+	a.want("Queued", wait("x"))
+	a.equal(a.reply.NextCall > time.Second, true)
+	a.equal(a.holders()[0].Remaining >= time.Minute, true)
+
+	a.do(semaphore.Cancel{Holder: "x"})
+	a.advance(600 * time.Second)
+	a.complete(Maintain{})
+	a.wantPermits(1, holders)
+	a.advance(time.Second)
+	a.complete(Maintain{})
+	a.wantPermits(holders+1, 0)
+}
+
 func TestScoreIncludesTheQuarantineUnlessTheHolderIsRaw(t *testing.T) {
 	a, _ := setup(t, 2)
 	a.rawAcquire("raw", "inf")
@@ -91,7 +112,7 @@ func TestReservedPermitsServeTheQueueOrReturn(t *testing.T) {
 	a.rawAcquire("raw", "inf")
 	a.want("Queued", semaphore.Acquire{Holder: "x", Permits: 2, Wait: time.Hour})
 	a.raw("LMOVE", "k:permits", "k:reserved", "RIGHT", "LEFT")
-	a.want("0", semaphore.Reconcile{})
+	a.want("0", Replenish{})
 	a.wantPermits(0, 1)
 	a.rawRelease("raw")
 	a.want("!x@0 1", release("x"))
@@ -115,12 +136,37 @@ func TestWaiterTakesAReservedPermitBeforeOneInTheList(t *testing.T) {
 	a.equal(a.raw("LLEN", "k:reserved"), int64(1))
 }
 
-func TestOnlyReconcileRestoresAMissingPermit(t *testing.T) {
+func TestOnlyReplenishRestoresAMissingPermit(t *testing.T) {
 	a, _ := setup(t, 1)
 	a.raw("RPOP", "k:permits")
-	a.want("nil {3 0 2} 1 1 0", acquire("x"), semaphore.Resize{Capacity: semaphore.SomeInt(3)}, Maintain{}, semaphore.Reconcile{}, Maintain{})
+	a.want("nil {3 0 2} 1 1 0", acquire("x"), semaphore.Resize{Capacity: semaphore.SomeInt(3)}, Maintain{}, Replenish{}, Maintain{})
 	a.wantPermits(3, 0)
 	a.equal(a.info().Counters.Reconciled, int64(1))
+
+	a.raw("RPOP", "k:permits", 3)
+	a.want("0 3", semaphore.Reconcile{}, Maintain{})
+}
+
+func TestTwoServersRestoreALostPermitOnce(t *testing.T) {
+	a, b := setup(t, 3)
+	a.raw("RPOP", "k:permits", 2) // one is lost, and a healthy client has the other
+	a.want("1", Replenish{Lost: 1})
+	b.want("0", Replenish{Lost: 1})
+	a.wantPermits(2, 0)
+}
+
+func TestSurplusThatRawClientsHoldIsDroppedOnceItIsReserved(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.rawAcquire("first", "inf")
+	a.rawAcquire("second", "inf")
+	a.want("{1 2 0} 0", resize(1), Maintain{})
+	a.equal(a.reply.RawSurplus, true)
+
+	a.rawRelease("first")
+	a.raw("LMOVE", "k:permits", "k:reserved", "RIGHT", "LEFT")
+	a.want("0", Maintain{})
+	a.equal([]any{a.reply.RawSurplus, a.raw("LLEN", "k:reserved")}, []any{false, int64(0)})
+	a.wantPermits(0, 1)
 }
 
 func TestSurplusIsNeverGranted(t *testing.T) {
@@ -141,7 +187,7 @@ func TestDeletedListOrRegistryIsRestored(t *testing.T) {
 			a.want("1", release("x"))
 			a.raw("DEL", key)
 			a.advance(time.Second)
-			a.do(semaphore.Reconcile{})
+			a.do(Replenish{})
 			a.want("1 z@0 nil", semaphore.Check{Holder: "y", Token: g.Token}, acquire("z"), acquire("full"))
 			a.advance(time.Minute)
 			a.want("0", Maintain{})
@@ -193,7 +239,7 @@ func TestStaleRecordDoesNotHideARawHolder(t *testing.T) {
 func TestReconcileAdoptsAListAndRestoresItsMissingPermit(t *testing.T) {
 	a := newFixture(t).server("a")
 	a.raw("RPUSH", "k:permits", "p", "p")
-	a.want("NOSEM 1", semaphore.Reconcile{}, semaphore.Reconcile{Adopt: true, Capacity: 3})
+	a.want("NOSEM 0 1", semaphore.Reconcile{}, semaphore.Reconcile{Adopt: true, Capacity: 3}, Replenish{})
 	a.wantPermits(3, 0)
 }
 

@@ -39,6 +39,8 @@ type Reply struct {
 	NextCall time.Duration
 	// RawClients reports that raw clients hold permits while the queue is not empty.
 	RawClients bool
+	// RawSurplus is set by a Maintain if raw clients hold permits beyond the capacity.
+	RawSurplus bool
 	// Recovery is set if this call has found a key missing. It is semaphore.Info.Recovery.
 	Recovery time.Duration
 	// Journal is what the server has to remember of the call.
@@ -107,6 +109,7 @@ func (r *Reply) notes(d *decoder) fields {
 		{"unaccounted", &r.Journal.Unaccounted},
 		{"expired", func() { r.Expired = append(r.Expired, d.expiry()) }},
 		{"reclaimed", &r.Reclaimed},
+		{"raw_surplus", &r.RawSurplus},
 	}
 }
 

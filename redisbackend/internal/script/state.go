@@ -20,6 +20,7 @@ const (
 	lastUsedAtOffset = 1 + 2*8
 	lastTokenOffset  = 1 + 4*8
 	grantCountOffset = 1 + 5*8
+	grantedOffset    = 1 + 6*8
 	sparseOffset     = 1 + 13*8 + 2
 )
 
