@@ -58,9 +58,14 @@ func FromPasswords(p Passwords) *Users {
 // Parse parses lines of the form "user NAME RULE...". It skips blank lines and lines that start with #. Errors
 // start with filename and the line number. A file without users is an error, because it is probably truncated.
 func Parse(filename, text string, permissions []Permission) (*Users, error) {
+	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
+		return nil, fmt.Errorf("%s: the file is UTF-16; save it as UTF-8", filename)
+	}
+
 	byName := map[string]*User{}
 	for i, line := range strings.Split(text, "\n") {
-		words := strings.Fields(line)
+		// Files that were joined can have a byte order mark on any line.
+		words := strings.Fields(strings.TrimPrefix(line, "\ufeff"))
 		if len(words) == 0 || words[0][0] == '#' {
 			continue
 		}

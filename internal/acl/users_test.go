@@ -31,11 +31,19 @@ func TestDefaultUserIsDisabledUnlessDefined(t *testing.T) {
 	}
 }
 
+func TestByteOrderMarkIsSkipped(t *testing.T) {
+	users := parse(t, "\ufeff# comment\r\n\ufeffuser a on >secret\r\n")
+	if users.Authenticate("a", Hash("secret")) == nil {
+		t.Error("the user cannot log in")
+	}
+}
+
 func TestParseErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"# comment\n":           "f: no users defined",
 		"\nuser":                `f:2: expected "user NAME RULE..."`,
 		"user a on\nuser a on":  `f:2: duplicate user "a"`,
+		"\xff\xfeu\x00s\x00":    "f: the file is UTF-16",
 		"user a\x00 on":         "NUL byte",
 		"user a +nosuch":        `f:1: user "a": rule "+nosuch": unknown command or category`,
 		"user a -client|nosuch": "unknown command",
