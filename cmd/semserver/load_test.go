@@ -50,8 +50,32 @@ func equal[T any](t *testing.T, what string, got, want T) {
 
 func TestErrorNamesThePasswordFile(t *testing.T) {
 	valid := "--password-file=" + writeFile(t, "hunter2")
-	wantError(t, "--old-password-file: open /nowhere", valid+" --old-password-file=/nowhere")
+	wantError(t, "--old-password-file: open ./nowhere", valid+" --old-password-file=./nowhere")
 	wantError(t, "--metrics-password-file: the first line", valid+" --metrics-password-file="+writeFile(t, ""))
+}
+
+func TestEverySecretFileIsChecked(t *testing.T) {
+	const sentinel = "--redis=redis-sentinel://h/m "
+	valid := "--password-file=" + writeFile(t, "valid") + " "
+	secret := strings.Repeat("hunter2", 5)
+	const clusterSecret = "--join=a:1 --cluster-secret-file="
+	passwords := []string{
+		"--password-file=", valid + "--old-password-file=", valid + "--metrics-password-file=",
+		sentinel + "--redis-password-file=", sentinel + "--redis-sentinel-password-file=",
+	}
+
+	for _, flag := range append(passwords, clusterSecret) {
+		wantError(t, "like a comment", flag+writeFile(t, "# This file is managed by Puppet. DO NOT EDIT.\n"+secret))
+		wantError(t, "not shown", flag+secret)
+	}
+	wantError(t, "not shown", "", "SEMSERVER_ACL_FILE=user default on >hunter2 ~* +@all")
+
+	marked := "\ufeff" + secret + " "
+	for _, flag := range passwords {
+		wantError(t, "byte order mark", flag+writeFile(t, marked))
+	}
+	c, _ := mustLoad(t, clusterSecret+writeFile(t, marked))
+	equal(t, "cluster secret", string(c.cluster.PeerSecurity.Secret), marked)
 }
 
 func TestPrecedence(t *testing.T) {

@@ -8,8 +8,9 @@ import (
 	"iter"
 	"log/slog"
 	"os"
-	"strings"
 	"time"
+
+	"github.com/semserver/semserver/internal/secretfile"
 )
 
 // DefaultTimeout is the default for [Options.Timeout].
@@ -84,7 +85,7 @@ func (o Options) Validate() error {
 		return err
 	}
 	if _, err := readPassword(o.SentinelPasswordFile); err != nil {
-		return err
+		return fmt.Errorf("log in to Sentinel: %w", err)
 	}
 	_, err := o.tlsConfig()
 	return err
@@ -95,16 +96,11 @@ func readPassword(path string) (string, error) {
 	if path == "" {
 		return "", nil
 	}
-	text, err := os.ReadFile(path)
+	password, err := secretfile.ReadPassword(path)
 	if err != nil {
 		return "", fmt.Errorf("read password: %w", err)
 	}
-	line, _, _ := strings.Cut(string(text), "\n")
-	line = strings.TrimSuffix(line, "\r")
-	if line == "" {
-		return "", fmt.Errorf("read password: the first line of %s is empty", path)
-	}
-	return line, nil
+	return password, nil
 }
 
 func (o Options) tlsConfig() (*tls.Config, error) {
