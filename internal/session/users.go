@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -51,13 +52,18 @@ func OpenUsers(path string, commands *command.Table) (*Users, error) {
 	return u, err
 }
 
-// PasswordFiles are the paths of the files with the [acl.Passwords]. Only Default is required.
-type PasswordFiles struct{ Default, Old, Metrics string }
+// PasswordFiles are the paths of the files with the [acl.Passwords]. Default or Fallback is required.
+type PasswordFiles struct {
+	Default, Old, Metrics string
+
+	// Fallback is the default user's password itself. It applies only if Default is empty.
+	Fallback string
+}
 
 // OpenPasswords calls read to load each password file. An error names the file by its flag. The files are reloaded like
 // an ACL file, unless one of them is a pipe, which can be read only once.
 func OpenPasswords(files PasswordFiles, read func(path string) (string, error)) (*Users, error) {
-	u := &Users{path: files.Default}
+	u := &Users{path: cmp.Or(files.Default, files.Old, files.Metrics)}
 	load := func([][]byte) error {
 		passwords, err := files.read(read)
 		if err != nil {
@@ -72,6 +78,9 @@ func OpenPasswords(files PasswordFiles, read func(path string) (string, error)) 
 	}
 
 	paths := slices.DeleteFunc([]string{files.Default, files.Old, files.Metrics}, func(path string) bool { return path == "" })
+	if len(paths) == 0 {
+		return u, nil
+	}
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		if err == nil && !info.Mode().IsRegular() {
@@ -86,9 +95,12 @@ func OpenPasswords(files PasswordFiles, read func(path string) (string, error)) 
 
 // read returns the passwords in the files. Its errors name the file by its flag.
 func (f PasswordFiles) read(read func(path string) (string, error)) (p acl.Passwords, err error) {
-	p.Default, err = read(f.Default)
-	if err != nil {
-		return acl.Passwords{}, fmt.Errorf("--password-file: %w", err)
+	p.Default = f.Fallback
+	if f.Default != "" {
+		p.Default, err = read(f.Default)
+		if err != nil {
+			return acl.Passwords{}, fmt.Errorf("--password-file: %w", err)
+		}
 	}
 	if f.Old != "" {
 		p.Old, err = read(f.Old)
