@@ -121,6 +121,37 @@ func TestEnvironment(t *testing.T) {
 	wantError(t, `SEMSERVER_HOLD: invalid value "5": expected a duration`, "", "SEMSERVER_HOLD=5")
 }
 
+func TestWrongNameOfAVariableStopsTheStart(t *testing.T) {
+	password := "--password-file=" + writeFile(t, "secret")
+	for _, c := range []struct{ wrong, right, args string }{
+		{"REDIS_URL", "REDIS", "--redis=redis://h"},
+		{"REDIS_HOST", "REDIS", "--config=" + writeFile(t, "redis: redis://h")},
+		{"PEERS", "JOIN", "--join=a:1"},
+		{"DATADIR", "DATA_DIR", "--data-dir=d"},
+		{"DATA_PATH", "DATA_DIR", "--redis=redis://h"},
+		{"REQUIREPASS", "PASSWORD", password},
+		{"ACLFILE", "ACL_FILE", password},
+		{"CONFIG_FILE", "CONFIG", "--config=" + writeFile(t, "{}")},
+	} {
+		name := envPrefix + c.wrong
+		wantError(t, name+" is not a setting; use "+envPrefix+c.right+",", "", name+"=hunter2")
+		mustLoad(t, c.args, name+"=hunter2")
+		mustLoad(t, "", name+"=")
+	}
+	mustLoad(t, "", "SEMSERVER_DATADIR=d", "SEMSERVER_DATA_DIR=d", "SEMSERVER_PASS=p", "SEMSERVER_PASSWORD=p")
+}
+
+func TestVariablesOfKubernetesServicesAreIgnored(t *testing.T) {
+	var env []string
+	for _, service := range []string{"", "REDIS_", "PEERS_", "DATA_", "AUTH_"} {
+		for _, suffix := range []string{"SERVICE_HOST", "SERVICE_PORT", "SERVICE_PORT_REDIS", "PORT", "PORT_6379_TCP", "PORT_6379_TCP_ADDR"} {
+			env = append(env, envPrefix+service+suffix+"=10.0.0.1")
+		}
+	}
+	c, _ := mustLoad(t, "", env...)
+	equal(t, "unknown variables", c.unknownEnv, nil)
+}
+
 func TestInvalidFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"max-client: 5":           `line 1: unknown setting "max-client"`,

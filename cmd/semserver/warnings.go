@@ -16,8 +16,8 @@ func (a *app) logWarnings() {
 	if len(c.unknownEnv) > 0 {
 		log.Warn("ignoring unknown environment variables", "names", c.unknownEnv)
 	}
-	if c.passwordInEnv && c.server.Users == nil {
-		log.Warn("SEMSERVER_PASSWORD is for clients, and does not protect this server; set --password-file")
+	if c.usesEnvPassword() {
+		log.Info("clients must log in with the password in " + passwordVariable)
 	}
 
 	if n := c.cluster.BootstrapExpect; n > 0 && n%2 == 0 {

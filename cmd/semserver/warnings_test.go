@@ -45,7 +45,7 @@ func TestWarnings(t *testing.T) {
 		{args: tlsArgs(valid) + "--http="},
 		{args: tlsArgs(readable) + "--http=", want: fmt.Sprint(readable.Key, " uid=", os.Getuid())},
 		{args: tlsArgs(ca.IssueAs(t, t.TempDir(), testutil.Expired, "a")) + "--http=", want: "expired"},
-		{env: "SEMSERVER_PASSWORD=secret", want: "does not protect this server"},
+		{env: "SEMSERVER_PASSWORD=secret", want: "level=INFO msg=\"clients must log in"},
 		{env: "SEMSERVER_TYPO=1", want: "SEMSERVER_TYPO"},
 	} {
 		cfg, log := mustLoad(t, c.args, c.env)
