@@ -61,3 +61,32 @@ func checkPassword(password string) error {
 	}
 	return secretfile.CheckPassword(password)
 }
+
+// checkPeerPort rejects a peer port without authentication if clients need it. Any local process could join the
+// cluster through that port, and then serve all its data to anyone.
+func (c *config) checkPeerPort() error {
+	// Without any of these settings, cluster.Config.Validate has accepted the port only on loopback.
+	peers := c.cluster.PeerSecurity
+	trustsLocalPeers := peers.Secret == nil && peers.CertFile == "" && !peers.Plain
+	if c.cluster.PeerListen == "" || !trustsLocalPeers {
+		return nil
+	}
+
+	var restriction string
+	switch {
+	case c.usesEnvPassword():
+		restriction = "the password in " + passwordVariable
+	case c.passwordFiles.Default != "":
+		restriction = "the password from " + c.sourceOf("password-file")
+	case c.aclFile != "": // even if it lets everyone in now, because a reload can change that
+		restriction = "the users from " + c.sourceOf("acl-file")
+	case c.tls.CA != "":
+		restriction = "the client certificates of " + c.sourceOf("tls-client-ca")
+	case c.listen == "" && c.tlsListen == "":
+		restriction = "the file mode of " + c.sourceOf("unix")
+	default:
+		return nil
+	}
+	return fmt.Errorf("any local process could join the cluster at %s, and bypass %s; "+
+		"give all nodes the same --cluster-secret-file, made with: openssl rand -hex 32", c.cluster.PeerListen, restriction)
+}

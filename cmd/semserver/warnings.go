@@ -27,14 +27,6 @@ func (a *app) logWarnings() {
 		log.Warn("--plain-peers gives full control to anyone who can reach the peer port", "peer_listen", c.cluster.PeerListen)
 	}
 
-	// Without any of these settings, the server starts only if its peer port is on loopback.
-	peers := c.cluster.PeerSecurity
-	trustsLocalPeers := peers.Secret == nil && peers.CertFile == "" && !peers.Plain
-	if c.cluster.PeerListen != "" && trustsLocalPeers && c.needsPassword() {
-		log.Warn("any local process can join the cluster and gain full control without a password; set --cluster-secret-file",
-			"peer_listen", c.cluster.PeerListen)
-	}
-
 	const readableByOthers = 0o044
 	for _, path := range []string{c.secretFile, c.cluster.PeerSecurity.KeyFile, c.tls.Key} {
 		info, err := os.Stat(path)

@@ -85,6 +85,9 @@ func newFixture(t *testing.T, d *driver, mode string, s setup) *fixture {
 		cfg.Flags = append(cfg.Flags, "--redis-timeout", "5s")
 		f.nodes = testserver.Nodes{cfg.Start(t)}
 	default:
+		if s.acl { // nodes with logins do not start with an open peer port
+			cfg.Flags = append(cfg.Flags, "--cluster-secret-file", writeFile(t, strings.Repeat("s", 32)))
+		}
 		cfg.NetworkFaults = s.partitions || mode == "cutoff"
 		f.cluster = cfg.StartCluster(t, 3)
 		f.nodes = f.cluster.Nodes

@@ -112,7 +112,9 @@ export async function startServer(t, { auth = false, flags = [] } = {}) {
 /** Starts the nodes node-0, node-1 and node-2. */
 export async function startCluster(t, options) {
   const peers = [await freeAddress(), await freeAddress(), await freeAddress()];
-  const common = ["--bootstrap-expect", "3", "--join", peers.join(",")];
+  const secret = join(mkdtempSync(join(root, "cluster-")), "secret");
+  writeFileSync(secret, "s".repeat(32), { mode: 0o600 });
+  const common = ["--bootstrap-expect", "3", "--join", peers.join(","), "--cluster-secret-file", secret];
   const flags = (peer, i) => ["--node-id", `node-${i}`, "--peer-listen", peer, ...common];
   return Promise.all(peers.map((peer, i) => startServer(t, { ...options, flags: flags(peer, i) })));
 }
