@@ -156,6 +156,7 @@ func TestInvalidFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"max-client: 5":           `line 1: unknown setting "max-client"`,
 		"{}\n---\nhold: 1s":       "single YAML document",
+		"\n":                      "the file has no settings",
 		"max-clients=5":           `line 1: expected keys and values`,
 		"hold: 1s\n\tjoin: a":     "line 2: invalid YAML: found a tab character that violates indentation; indent with spaces",
 		"semaphores:\n- match: *": "line 2: invalid YAML: did not find expected alphabetic or numeric character; put the pattern in quotes",

@@ -38,7 +38,7 @@ func (a *app) reload() {
 // because --redis may contain a password.
 func (a *app) reloadConfig() {
 	log := a.cfg.log
-	fresh, err := a.cfg.reread()
+	fresh, err := a.reread()
 	if err != nil {
 		log.Error("configuration not reloaded; keeping the previous one", "error", oneLine(err))
 		return
@@ -70,13 +70,19 @@ func (a *app) reloadConfig() {
 }
 
 // reread returns the settings that a restart would have, without the users and the certificate for clients.
-func (c *config) reread() (*config, error) {
+func (a *app) reread() (*config, error) {
+	c := a.cfg
 	if isPipe(c.file) {
 		return nil, fmt.Errorf("--config %s is not a regular file, so it can be read only once", c.file)
 	}
 	fresh, err := readSettings(c.args, c.env)
 	if err != nil {
 		return nil, err
+	}
+
+	// A generator that fails after its header leaves only comments. That must not lift the limits of the templates.
+	if fresh.onlyComments && a.inEffect[semfile.Section] != "" {
+		return nil, fmt.Errorf("--config %s: %w", c.file, errEmptyFile)
 	}
 
 	if isPipe(fresh.secretFile) {

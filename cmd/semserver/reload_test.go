@@ -44,7 +44,7 @@ func TestReloadAppliesTheLogLevelAndNamesTheOtherChanges(t *testing.T) {
 }
 
 func TestReloadOfAnInvalidFileChangesNothing(t *testing.T) {
-	file := writeFile(t, "")
+	file := writeFile(t, "{}")
 	cfg, _ := mustLoad(t, "--config="+file)
 	for _, mistake := range []string{"hold: 5", "hlod: 5s", "[", "max-buffer-bytes: 1", "redis: hunter2", "join: redis://:hunter2@h"} {
 		log := reloadWith(t, newApp(cfg), file, "log-level: debug\n"+mistake, `level=ERROR msg="configuration not reloaded`)
@@ -53,8 +53,24 @@ func TestReloadOfAnInvalidFileChangesNothing(t *testing.T) {
 	}
 }
 
+func TestReloadOfAnEmptyFileKeepsTheTemplates(t *testing.T) {
+	file := writeFile(t, "# generated")
+	a := mustStart(t, "--config="+file+" --data-dir="+t.TempDir())
+	defer a.shutdown()
+
+	const templates = "semaphores: [{match: a, capacity: 2}]"
+	reloadWith(t, a, file, templates, "changed=[semaphores]")
+	for _, empty := range []string{"", " \r\n", "# generated\n", "\ufeff", "---\n", "null"} {
+		reloadWith(t, a, file, empty, "not reloaded", "write {}")
+	}
+	reloadWith(t, a, file, templates, "changed=[]")
+
+	reloadWith(t, a, file, "{}", "changed=[semaphores]")
+	reloadWith(t, a, file, "# generated", "changed=[]")
+}
+
 func TestReloadKeepsThePrecedenceOfFlags(t *testing.T) {
-	file := writeFile(t, "")
+	file := writeFile(t, "{}")
 	cfg, _ := mustLoad(t, "--log-level=warn --config="+file)
 	reloadWith(t, newApp(cfg), file, "log-level: debug", "changed=[]")
 	equal(t, "level", cfg.level.Level(), slog.LevelWarn)

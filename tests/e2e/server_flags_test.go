@@ -131,7 +131,7 @@ func TestServerMaxMemoryRejectsNewHolders(t *testing.T) {
 
 func TestServerReloadsOnSIGHUP(t *testing.T) {
 	t.Parallel()
-	config := tempFile(t, "")
+	config := tempFile(t, "{}")
 	password := tempFile(t, "old")
 	old, next := testutil.NewAuthority(t), testutil.NewAuthority(t)
 	files := old.Issue(t, "127.0.0.1")
