@@ -100,12 +100,13 @@ linters:
             - { pkg: "github.com/semserver/semserver/server", desc: "a shared package must not depend on a port" }
             - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "a shared package must not depend on a port" }
         client: # imported by users, so keep its dependencies minimal
-          files: ["${config-path}/client/**", "${config-path}/internal/resp/**", "!$test"]
+          files: ["${config-path}/client/**", "${config-path}/internal/resp/**", "${config-path}/internal/secretfile/**", "!$test"]
           list-mode: strict
           allow:
             - $gostd
             - github.com/semserver/semserver/client
             - github.com/semserver/semserver/internal/resp
+            - github.com/semserver/semserver/internal/secretfile
             - github.com/semserver/semserver/semaphore
             - golang.org/x/sys
         semservertest: # imported by users' tests, so it gets none of our other fixtures

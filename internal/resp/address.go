@@ -55,6 +55,8 @@ func parseAddress(entry string) (Address, error) {
 		return Address{}, errors.New("it is empty")
 	case strings.ContainsFunc(entry, unicode.IsSpace):
 		return Address{}, errors.New("it contains a space; separate addresses with commas")
+	case strings.HasPrefix(path, "/") && strings.Contains(path, "?"): // as in ?password=, which errors would repeat
+		return Address{}, errors.New("a socket takes no parameters")
 	case strings.HasPrefix(path, "/"):
 		return Address{Addr: path}, nil
 	case strings.Contains(entry, "://"):

@@ -30,7 +30,7 @@ func TestInvalidAddressIsNotQuoted(t *testing.T) {
 		"", "a,", "7360", ":1", "h:0", "h:99999", "h:secret", "a b", "[::1", "[h]:1", "unix:s", "a@h", "u:secret@h",
 		"http://u:secret@h", "redis://", "redis://h/1", "redis://h?secret", "redis://secret@h", "redis://u:secret%@h",
 		"redis://u:secret,secret@h", "redis://u:1,secret@h", "redis://u:1/secret@h", "redis://u:1#secret@h",
-		"redis://u:1,/secret@h", "a..b", ".a",
+		"redis://u:1,/secret@h", "a..b", ".a", "unix:///s?password=secret",
 	} {
 		if _, err := ParseAddresses([]string{text}); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: got %v, want an error without the password", text, err)

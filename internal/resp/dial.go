@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/semserver/semserver/internal/secretfile"
 )
 
 // DialTimeout limits connecting and the handshake, so that a dead host leaves time to try others.
@@ -50,7 +52,7 @@ func (d Dialer) For(address Address) Dialer {
 func ReadPassword(path string) (string, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return "", fmt.Errorf("read the password file: %w", err)
+		return "", fmt.Errorf("read the password file: %w", secretfile.HidePath(err))
 	}
 	line, _, _ := strings.Cut(string(text), "\n")
 	line = strings.TrimSuffix(line, "\r")
