@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/internal/startup"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
@@ -67,5 +68,5 @@ func noSemaphores(pattern string) string {
 	if pattern == "*" {
 		return "no semaphores"
 	}
-	return "no semaphores match the pattern " + termtext.Quote(pattern)
+	return "no semaphores match the pattern " + termtext.Quote(startup.HidePasswords(pattern))
 }

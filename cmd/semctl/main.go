@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/internal/startup"
 	"github.com/semserver/semserver/cmd/semctl/internal/run"
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/internal/version"
@@ -53,6 +54,7 @@ Durations need a unit: 300ms, 5s, 1h30m.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return startup.ShortenUnknownFlag(cmd.Flags(), err) })
 	root.SetVersionTemplate("semctl {{.Version}}\n")
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", ".FlagUsagesWrapped 80"))
 	root.PersistentFlags().AddFlagSet(a.connection.flags())
