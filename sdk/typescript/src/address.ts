@@ -66,7 +66,8 @@ export function parseAddresses(options: ClientOptions, env: NodeJS.ProcessEnv): 
 
 /** Returns undefined if the text is not an address. */
 function parseAddress(text: string, inList: boolean): Address | undefined {
-  if (/\s/.test(text)) return undefined;
+  // A socket takes no parameters either. Errors would repeat one such as ?password= as part of its path.
+  if (/[\s?]/.test(text)) return undefined;
 
   const path = SOCKET_PATTERN.exec(text)?.groups?.path;
   if (path) {

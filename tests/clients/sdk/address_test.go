@@ -88,6 +88,7 @@ func TestInvalidAddressFailsAtOnce(t *testing.T) {
 			"redis://app:" + secret + "/" + secret + "@sem",
 			"redis://app:" + secret + "#" + secret + "@sem",
 			"redis://app:" + secret + "?" + secret + "@sem",
+			"unix:///socket?password=" + secret,
 		} {
 			created := f.driver.do(f.T, "client", "addrs="+addrs)
 			created.want("Invalid")

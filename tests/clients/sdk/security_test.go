@@ -174,6 +174,10 @@ func TestLoginFromConstructor(t *testing.T) {
 			f.client(options...).hold("s").finish()
 		}
 		f.driver.do(f.T, "client", "user=app", "passwordfile="+filepath.Join(f.TempDir(), "missing")).want("Invalid")
+
+		mistaken := f.driver.do(f.T, "client", "user=app", "passwordfile="+password)
+		mistaken.want("Invalid")
+		mistaken.wantNoSecret()
 	})
 }
 

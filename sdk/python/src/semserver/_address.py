@@ -93,7 +93,8 @@ def parse_addresses(arguments: Sequence[str]) -> list[Address]:
 
 
 def _parse_address(entry: str) -> Address | None:
-    if " " in entry or not entry.isprintable():
+    # A socket takes no parameters either. Errors would repeat one such as ?password= as part of its path.
+    if " " in entry or "?" in entry or not entry.isprintable():
         return None
     if entry.startswith(("/", "unix:/")):
         return Address(path=entry.removeprefix("unix:"))
@@ -154,7 +155,8 @@ def find_login(username: str | None, password: str | None, password_file: StrPat
     try:
         login.reload()
     except OSError as error:
-        raise ValueError(f"cannot read the password file: {error}") from error
+        # The path may be the password itself, given in place of its file.
+        raise ValueError(f"cannot read the password file: {error.strerror}") from None
     if password_file and not login.password:
         raise ValueError(f"the first line of the password file {os.fspath(password_file)!r} is empty")
     return login

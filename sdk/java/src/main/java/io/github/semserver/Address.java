@@ -40,7 +40,8 @@ sealed interface Address {
     }
 
     private static Address parse(String entry) throws UnknownHostException {
-        if (entry.chars().anyMatch(Character::isWhitespace)) {
+        // A socket takes no parameters either. Errors would repeat one such as ?password= as part of its path.
+        if (entry.contains("?") || entry.chars().anyMatch(Character::isWhitespace)) {
             throw new IllegalArgumentException();
         }
         if (entry.startsWith("/")) {

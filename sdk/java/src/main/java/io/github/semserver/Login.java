@@ -80,7 +80,9 @@ final class Login {
         try (BufferedReader reader = Files.newBufferedReader(file)) {
             line = reader.readLine();
         } catch (IOException e) {
-            throw new Failure(Failure.Kind.MISCONFIGURED, "cannot read the password file " + file, e);
+            // The path may be the password itself, given in place of its file. The message of e repeats it.
+            String cause = e.getClass().getSimpleName();
+            throw new Failure(Failure.Kind.MISCONFIGURED, "cannot read the password file: " + cause, null);
         }
 
         if (line == null || line.isEmpty()) {
