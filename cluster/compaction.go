@@ -33,7 +33,7 @@ var errChangeInProgress = semaphore.Errorf(semaphore.CodeDown, "a membership or 
 // compactLog takes a snapshot whenever one is due (Raft thesis 5.1), until ctx is canceled.
 func (n *Node) compactLog(ctx context.Context) {
 	every(ctx, compactionPoll, func() {
-		if !n.snapshotDue() && !n.shortOfSpace() {
+		if !n.snapshotDue() && !n.shortOfSpace() && !n.store.SnapshotMissing() {
 			return
 		}
 		err := n.Snapshot(ctx)

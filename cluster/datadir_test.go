@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -87,6 +89,23 @@ func TestFullDiskAnswersClusterDown(t *testing.T) {
 			t.Errorf("got %v, want CLUSTERDOWN", r)
 		}
 		disk.setFull(false)
+		do(t, n, semaphore.Inspect{Key: "k"})
+	})
+}
+
+func TestDeletedSnapshotIsWrittenAgain(t *testing.T) {
+	withFakeTime(t, 1<<30, func(t *testing.T, n *Node) {
+		if err := n.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.RemoveAll(filepath.Join(n.cfg.DataDir, "snapshots")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+
+		if got := snapshotsOf(t, n); len(got) != 1 {
+			t.Errorf("got the snapshots %v, want one", got)
+		}
 		do(t, n, semaphore.Inspect{Key: "k"})
 	})
 }

@@ -28,7 +28,7 @@ func (d *faultyDisk) StoreLogs(entries []*raft.Log) error {
 	d.gate.RLock()
 	defer d.gate.RUnlock()
 	if d.full {
-		return storage.ErrNoSpace
+		return storage.ErrNotWritten
 	}
 	<-time.After(d.delay)
 	return d.LogStore.StoreLogs(entries)

@@ -21,6 +21,41 @@ func TestStableStoreErrorExitsWithoutStackTrace(t *testing.T) {
 	n.AwaitFailure("cannot write to disk", "cannot write CurrentTerm to raft.db")
 }
 
+func TestOnlyNodeGrantsNothingWhileItsDirectoryIsAway(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t)
+	c := n.Dial()
+	c.Want("OK", "SEM.CREATE", "pool", 1)
+	away := filepath.Join(t.TempDir(), "away")
+
+	noError(t, os.Rename(n.DataDir, away))
+	awaitNotReady(c, "deleted or moved")
+	if reply := fmt.Sprint(c.Do("SEM.ACQUIRE", "pool")); !strings.Contains(reply, "CLUSTERDOWN") {
+		t.Errorf("got %s, want CLUSTERDOWN", reply)
+	}
+
+	noError(t, os.Rename(away, n.DataDir))
+	awaitReady(c)
+	c.Acquire("pool")
+}
+
+func TestClusterGoesOnWhenTheLeadersDirectoryIsDeleted(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, 3)
+	lead := cluster.Leader()
+	c := cluster.Without(lead)[0].Dial()
+	c.Want("OK", "SEM.CREATE", "pool", 1)
+
+	noError(t, os.RemoveAll(lead.DataDir))
+	awaitNotReady(lead.Dial(), "deleted or moved")
+	testutil.Until(t, "the others grant the permit", func() bool {
+		reply, _ := c.Do("SEM.ACQUIRE", "pool", "HOLDER", "a")
+		_, granted := reply.([]any)
+		return granted
+	})
+	lead.Kill() // it would exit by itself, with an error
+}
+
 // A file survives a power cut only if every directory on its path has been fsynced.
 func TestDirectoriesAreFsynced(t *testing.T) {
 	t.Parallel()

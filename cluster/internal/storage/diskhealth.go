@@ -29,6 +29,7 @@ const (
 	opReserve                  // reserving space for the log
 	opTerm                     // saving the term or the vote
 	opLowerBound               // saving the log's lower bound
+	opFileCheck                // no write, but a check that the written files are still in place
 	numDiskOps
 )
 
@@ -61,6 +62,15 @@ func (h *diskHealth) track(op diskOp, write func() error) error {
 	h.mu.Lock()
 	h.lastDuration = time.Since(h.started[op])
 	h.started[op] = time.Time{}
+	h.mu.Unlock()
+
+	h.record(op, err)
+	return err
+}
+
+// record sets the result of an operation, and reports a failure.
+func (h *diskHealth) record(op diskOp, err error) {
+	h.mu.Lock()
 	if h.result[op] == nil {
 		h.failingSince[op] = time.Now()
 	}
@@ -69,13 +79,19 @@ func (h *diskHealth) track(op diskOp, write func() error) error {
 	h.mu.Unlock()
 
 	if err == nil {
-		return nil
+		return
 	}
 	h.report()
 	if h.fatal != nil && needsRestart(err, time.Since(since)) {
 		h.fatal(fmt.Errorf("cannot write to the data directory any more: %w; check the disk and restart the node", err))
 	}
-	return err
+}
+
+// lastResult returns the result of the last finished operation of a kind.
+func (h *diskHealth) lastResult(op diskOp) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.result[op]
 }
 
 // needsRestart reports whether there is no point in waiting for a failure to pass.

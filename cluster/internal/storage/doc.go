@@ -12,7 +12,7 @@
 // The log uses raft-wal, which fsyncs once per write, where raft-boltdb fsyncs twice. Raft reaches it through these
 // layers, from top to bottom:
 //
-//	logStore       rejects writes on a full disk, keeps the lower bound valid, limits the apply queue
+//	logStore       rejects writes on a full or lost disk, keeps the lower bound valid, limits the apply queue
 //	boundaryLog    supplies the term of the snapshot's last entry, which the log may lack
 //	logCache       serves recent entries from memory
 //	parallelLog    lets a leader replicate entries while it fsyncs them
@@ -21,4 +21,5 @@
 //
 // Raft assumes that a node never forgets what it has fsynced. Open therefore repairs what a crash or a
 // power cut can leave behind, and refuses everything else. integrity.go explains the difference.
+// While the node runs, filecheck.go notices files that are deleted, moved or replaced.
 package storage

@@ -8,13 +8,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrNoSpace reports that entries were rejected before any of them was written or replicated.
-var ErrNoSpace = errors.New("cannot reserve space for the log")
+// ErrNotWritten reports that entries were rejected before any of them was written or replicated.
+var ErrNotWritten = errors.New("cannot append to the log")
 
 // logStore is the log as Raft sees it.
 type logStore struct {
 	boundaryLog
-	reserve func() error // allocates space for the next write
+	prepare func() error // allocates space for the next write, or says why there can be none
 	bound   *lowerBound
 	queue   *applyQueue
 	fatal   func(error) // see Options.Fatal; may be nil
@@ -60,8 +60,8 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 
 func (l *logStore) append(entries []*raft.Log) error {
 	l.queue.waitForRoom()
-	if err := l.reserve(); err != nil {
-		return fmt.Errorf("%w: %w", ErrNoSpace, err)
+	if err := l.prepare(); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotWritten, err)
 	}
 	if err := l.boundaryLog.StoreLogs(entries); err != nil {
 		return err

@@ -25,7 +25,7 @@ func Open(opts Options) (_ *Store, err error) {
 	if opts.LibraryLogger == nil {
 		opts.LibraryLogger = hclog.NewNullLogger()
 	}
-	s := &Store{dir: opts.Dir}
+	s := &Store{dir: opts.Dir, check: fileCheck{dir: opts.Dir}}
 
 	// bbolt panics on corrupt pages and faults on a truncated file. Report both as damage.
 	previous := debug.SetPanicOnFault(true)
@@ -150,8 +150,15 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	s.Snapshots = snapshotStore{
 		SnapshotStore: snapshots,
 		dataDir:       s.dir,
-		starting:      s.recordCopy,
-		finished: func(index uint64) {
+		starting: func(index, term uint64) error {
+			// Raft would create a missing directory again, and the real one could then not be moved back.
+			if err := s.check.check(); err != nil {
+				return err
+			}
+			return s.recordCopy(index, term)
+		},
+		finished: func(id string, index uint64) {
+			s.check.snapshot.Store(&id)
 			s.bound.raise(index)
 			s.bound.trySave()
 		},
@@ -160,13 +167,16 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	if err != nil {
 		return withRepairAdvice(s.dir, err)
 	}
+	if snapshot.Index > 0 {
+		s.check.snapshot.Store(&snapshot.ID)
+	}
 
 	files := &segmentFS{
 		dir:          filepath.Join(s.dir, walDir),
 		segmentBytes: cmp.Or(opts.SegmentBytes, defaultSegmentBytes),
 	}
 	s.reserve = files.reserve
-	list := &segmentList{files: files}
+	list := &segmentList{files: files, check: &s.check}
 	s.segments = list
 	s.files = append(s.files, list)
 

@@ -29,7 +29,7 @@ type snapshotStore struct {
 	raft.SnapshotStore
 	dataDir  string
 	starting func(index, term uint64) error // called before a snapshot is written; an error prevents that
-	finished func(index uint64)             // called when a snapshot is durable
+	finished func(id string, index uint64)  // called when a snapshot is durable
 }
 
 // Create implements raft.SnapshotStore.
@@ -56,7 +56,7 @@ func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, member
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open snapshot for fsyncing: %w", err), sink.Cancel(), os.RemoveAll(dir))
 	}
-	return &snapshotSink{SnapshotSink: sink, dir: dir, file: f, finished: func() { s.finished(index) }}, nil
+	return &snapshotSink{SnapshotSink: sink, dir: dir, file: f, finished: func() { s.finished(sink.ID(), index) }}, nil
 }
 
 // recordCopy sets Identity.CopiedAt if the snapshot that ends with this entry comes from elsewhere. Raft does not say
@@ -167,6 +167,9 @@ func removePartialSnapshots(dataDir, idPrefix string) error {
 // latestSnapshot returns the newest snapshot without reading its state. Its index is 0 if there is none.
 func latestSnapshot(store raft.SnapshotStore) (raft.SnapshotMeta, error) {
 	all, err := store.List()
+	if isMissing(err) { // the folder was deleted, and the next snapshot creates it again
+		return raft.SnapshotMeta{}, nil
+	}
 	if err != nil || len(all) == 0 {
 		return raft.SnapshotMeta{}, err
 	}

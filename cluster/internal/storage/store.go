@@ -49,6 +49,7 @@ type Store struct {
 	bound    lowerBound
 	queue    applyQueue
 	health   diskHealth
+	check    fileCheck          // unused in a simulation
 	files    []io.Closer        // in the order of opening
 	cancel   context.CancelFunc // stops the background work
 	wg       sync.WaitGroup
@@ -75,7 +76,7 @@ func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) 
 	cache := &logCache{LogStore: s.parallel}
 	s.Log = &logStore{
 		boundaryLog: boundaryLog{LogStore: cache, snapshots: s.Snapshots},
-		reserve:     func() error { return s.health.track(opReserve, s.reserve) },
+		prepare:     s.prepareAppend,
 		bound:       &s.bound,
 		queue:       &s.queue,
 		fatal:       opts.Fatal,
@@ -94,6 +95,17 @@ func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) 
 	s.cancel = cancel
 	s.wg.Go(func() { s.bound.run(ctx) })
 	s.wg.Go(func() { s.health.run(ctx) })
+	if s.segments != nil {
+		s.wg.Go(func() { s.check.run(ctx, &s.health) })
+	}
+}
+
+// prepareAppend returns an error unless the log has space for new entries, and the next start would find them.
+func (s *Store) prepareAppend() error {
+	if err := s.health.lastResult(opFileCheck); err != nil {
+		return err
+	}
+	return s.health.track(opReserve, s.reserve)
 }
 
 // StartParallelWrites makes Log fsync commands in the background while r is the leader. This is safe
@@ -128,7 +140,7 @@ func (s *Store) BeforeApply(index uint64) bool {
 // sent to followers.
 func (s *Store) LimitCommit(index uint64) uint64 { return s.parallel.limitCommit(index) }
 
-// Health returns an error while writes to the disk fail or stall. It does not block.
+// Health returns an error while writes to the disk fail or stall, or files are lost. It does not block.
 func (s *Store) Health() error { return s.health.err() }
 
 // Stall returns for how long the oldest write in progress has been running, or 0 if there is none. It does not block.
@@ -145,6 +157,9 @@ func (s *Store) NeedsCompaction(index uint64) bool {
 	end := s.segments.oldestEnd.Load()
 	return end > 0 && end <= index && s.segments.files.nearlyFull()
 }
+
+// SnapshotMissing reports whether only the latest snapshot was deleted, so that a new one would repair the directory.
+func (s *Store) SnapshotMissing() bool { return s.check.snapshotMissing() && s.check.check() == nil }
 
 // HasState reports whether there is a term, a log entry or a snapshot. If so, the directory belongs to
 // its cluster permanently.

@@ -88,6 +88,7 @@ func (w *wal) GetLog(index uint64, entry *raft.Log) error {
 type segmentList struct {
 	metadb.BoltMetaDB
 	files *segmentFS
+	check *fileCheck
 
 	oldestEnd atomic.Uint64 // last entry of the first segment, or 0 unless that is closed
 }
@@ -101,6 +102,7 @@ func (l *segmentList) CommitState(state types.PersistentState) error {
 	if err := l.BoltMetaDB.CommitState(state); err != nil {
 		return err
 	}
+	l.check.expect(state.Segments) // first, because committed shortens files
 	l.committed(state)
 	return nil
 }
@@ -139,6 +141,7 @@ func (l *segmentList) repairTail(scan logScan) error {
 		return err
 	}
 	if !scan.tail.sealed() {
+		l.check.expect(state.Segments)
 		return nil
 	}
 

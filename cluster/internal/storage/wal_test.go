@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 )
 
 func TestTruncationsSurviveRestart(t *testing.T) {
@@ -99,8 +100,8 @@ func TestWriteIsRejectedIfAllocationFails(t *testing.T) {
 	s := newStore(t)
 	spare := filepath.Join(s.dir, walDir, spareFile)
 	must(t, os.MkdirAll(filepath.Join(spare, "obstacle"), 0o700))
-	if err := s.Log.StoreLogs(entries(2, 1, 2)); !errors.Is(err, ErrNoSpace) {
-		t.Errorf("got %v, want ErrNoSpace", err)
+	if err := s.Log.StoreLogs(entries(2, 1, 2)); !errors.Is(err, ErrNotWritten) {
+		t.Errorf("got %v, want ErrNotWritten", err)
 	}
 	if s.Health() == nil {
 		t.Error("Health reports no problem")
@@ -110,8 +111,10 @@ func TestWriteIsRejectedIfAllocationFails(t *testing.T) {
 	write(t, s, 2, 1, 2)
 }
 
-func TestFailedRotationIsFatal(t *testing.T) {
-	t.Parallel()
+// Time stands still in the bubble, so the file check cannot reject the writes first.
+func TestFailedRotationIsFatal(t *testing.T) { synctest.Test(t, testFailedRotationIsFatal) }
+
+func testFailedRotationIsFatal(t *testing.T) {
 	var fatal error
 	s := openWith(t, Options{Dir: t.TempDir(), Fatal: func(err error) { fatal = err }})
 	must(t, s.Stable.SetUint64([]byte(termKey), 9))
