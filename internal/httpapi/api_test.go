@@ -224,6 +224,28 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	f.send("GET "+sem).want(200, `"in_use":0`, `"capacity":1`)
 }
 
+func TestTextMustBeUnicode(t *testing.T) {
+	f := newFixture(t, "")
+	requests := []string{
+		`/acquire {"holder":"%s"}`, `/acquire {"owner":"%s"}`, `/acquire {"label":"%s"}`, `/acquire {"group":"%s"}`,
+		`/renew {"holder":"%s"}`, `/release {"holder":"%s"}`, `/cancel {"holder":"%s"}`,
+		`/pause {"duration_ms":1,"group":"%s"}`, `/groups {"group":"%s","limit":1}`,
+	}
+	invalid := []string{"m\xfcller", "\xed\xa0\x80", `m\udcfcller`, `\uD83D`, `\ud83d\u0041`, `\ude00\ud83d`, `\\\ud83d`, `\ud83d\ud83d\ude00`}
+	for _, request := range requests {
+		for _, text := range invalid {
+			f.send("POST "+sem+fmt.Sprintf(request, text)).want(400, "must be valid UTF-8")
+		}
+	}
+
+	// A client may send U+FFFD itself.
+	for _, text := range []string{"müller", "\ufffd", `\ufffd`, `\ufffd\uD83D\ude00`, `\ufffd\\ud83d`, `\ufffd\ud7ff\ue000\n`} {
+		body := fmt.Sprintf(`{"holder":"%s"}`, text)
+		f.send("POST " + sem + "/acquire " + body).want(200)
+		f.send("POST "+sem+"/release "+body).want(200, `"released":true`)
+	}
+}
+
 func TestKeysCanContainAnyBytes(t *testing.T) {
 	f := newFixture(t, "")
 	for escaped, key := range map[string]string{"a%2Fholders": "a/holders", "%2Fa%2F%2F..": "/a//..", "%2E%2E": "..", "%FF%00%20%3F": "\xff\x00 ?"} {

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // A field maps a member of a JSON body to arguments of a SEM command. This package checks only the type of the value.
@@ -147,6 +149,9 @@ func (f field) translate(value json.RawMessage) ([]string, error) {
 		if err := json.Unmarshal(value, &argument); err != nil {
 			return nil, invalidf("field %q must be a string", f.name)
 		}
+		if strings.ContainsRune(argument, utf8.RuneError) && !isUnicode(value) {
+			return nil, invalidf("field %q must be valid UTF-8, without unpaired surrogates", f.name)
+		}
 	case integer, optionalInteger, secondInteger, suboption:
 		if _, err := strconv.ParseInt(argument, 10, 64); err != nil {
 			return nil, invalidf("field %q must be an integer", f.name)
@@ -157,4 +162,14 @@ func (f field) translate(value json.RawMessage) ([]string, error) {
 		return []string{argument}, nil
 	}
 	return []string{f.keyword, argument}, nil
+}
+
+// escapeSequence matches each escape in a valid JSON string, and a surrogate pair as one. Its group is an unpaired surrogate.
+var escapeSequence = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)|\\.`)
+
+// isUnicode reports whether a valid JSON string has only Unicode characters. Unmarshal replaces anything else by U+FFFD,
+// so two holders with different IDs would share one permit.
+func isUnicode(literal []byte) bool {
+	isUnpaired := func(match [][]byte) bool { return match[1] != nil }
+	return utf8.Valid(literal) && !slices.ContainsFunc(escapeSequence.FindAllSubmatch(literal, -1), isUnpaired)
 }
