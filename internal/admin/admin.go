@@ -6,14 +6,18 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/resp"
 	"github.com/semserver/semserver/internal/wire"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // Nodes lists the members of the cluster, sorted by label. It works without a leader.
@@ -101,6 +105,49 @@ func Reconcile(ctx context.Context, c *client.Client, name string, capacity *int
 		args = append(args, "CAPACITY", *capacity)
 	}
 	return query[int64](ctx, c, client.ConnOptions{}, args...)
+}
+
+// DefaultIdle returns the idle time of a semaphore that an acquire creates. If the user may not run INFO, it returns the
+// built-in one, which only tests change.
+func DefaultIdle(ctx context.Context, c *client.Client) (time.Duration, error) {
+	var fields map[string]string
+	err := c.WithConn(ctx, client.ConnOptions{Repeat: true}, func(conn net.Conn) (err error) {
+		fields, err = readInfo(resp.NewConn(conn), "semaphores")
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+
+	text, known := fields["default_idle_ms"]
+	if !known {
+		return semaphore.DefaultLimits().DefaultIdle, nil
+	}
+	millis, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return 0, unexpectedReply(text)
+	}
+	return time.Duration(millis) * time.Millisecond, nil
+}
+
+// readInfo returns the fields of one section of INFO, or none if the user may not run that command.
+func readInfo(socket *resp.Conn, section string) (map[string]string, error) {
+	reply, err := do(socket, "INFO", section)
+	if errors.Is(err, &client.Error{Code: "NOPERM"}) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	text, _ := reply.(string)
+	fields := map[string]string{}
+	for line := range strings.Lines(text) {
+		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
+			fields[name] = value
+		}
+	}
+	return fields, nil
 }
 
 // query runs one command whose reply is a T.

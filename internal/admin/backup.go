@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"iter"
 	"net"
+	"regexp"
 	"time"
 
 	"github.com/semserver/semserver/client"
@@ -27,11 +29,41 @@ const chunkTimeout = 6 * time.Second
 //
 // Backup tries other servers only until it has started to write. After an error, discard what it has written.
 func Backup(ctx context.Context, c *client.Client, w io.Writer) (backupfile.Summary, error) {
+	return backup(ctx, c, w, func(*resp.Conn) error { return nil })
+}
+
+// BackupWithCluster is like [Backup], but also returns the ID of the cluster that the backup comes from. For a node that
+// has never had peers, that is the node's ID. A server that starts without its data therefore has a new one.
+//
+// The ID is empty if the user may not run INFO.
+func BackupWithCluster(ctx context.Context, c *client.Client, w io.Writer) (_ backupfile.Summary, cluster string, _ error) {
+	// Ask on the connection of the backup. After a loss of data, another one could lead to another cluster.
+	summary, err := backup(ctx, c, w, func(socket *resp.Conn) error {
+		fields, err := readInfo(socket, "raft")
+		cluster = cmp.Or(fields["raft_cluster_id"], fields["raft_node_id"])
+		return err
+	})
+	if err == nil && cluster != "" && !clusterIDSyntax.MatchString(cluster) {
+		return backupfile.Summary{}, "", unexpectedReply(cluster)
+	}
+	return summary, cluster, err
+}
+
+// clusterIDSyntax admits only IDs that are safe to use in a file name.
+var clusterIDSyntax = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
+// backup implements Backup. It calls prepare on each connection before it asks for the backup.
+func backup(ctx context.Context, c *client.Client, w io.Writer, prepare func(*resp.Conn) error) (backupfile.Summary, error) {
 	var summary backupfile.Summary
 	var failure error // a failure after the start, which must not lead to a retry
 	download := func(conn net.Conn) error {
 		conn.SetDeadline(time.Now().Add(backupSilence))
-		body, err := resp.NewConn(conn).DoStream("SEM.BACKUP")
+		socket := resp.NewConn(conn)
+		if err := prepare(socket); err != nil {
+			return err
+		}
+
+		body, err := socket.DoStream("SEM.BACKUP")
 		if reply, ok := errors.AsType[resp.Error](err); ok {
 			return replyError(reply)
 		}
