@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
@@ -93,10 +94,14 @@ func TestSemctlKeepDeletesOnlyOldBackups(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
 	dir := t.TempDir()
-	foreign := []string{".semserver-notes.tmp", "notes.txt", "semserver-19990101T000000.5Z.backup", "semserver-by-hand.backup"}
+	suffix := "-" + s.MustRaft().Leader + ".backup"
+	foreign := []string{
+		".semserver-notes.tmp", "notes.txt", "semserver-19990101T000000.5Z" + suffix, "semserver-by-hand.backup",
+		"semserver-19990101T000000Z.backup", "semserver-19990101T000000Z-0123456789abcdef.backup",
+	}
 	// Two are from the future, as if the clock had been set back.
-	obsolete := []string{".semserver-1.tmp", "semserver-20010101T000000Z.backup", "semserver-29980101T000000Z.backup"}
-	const newest = "semserver-29990101T000000Z.backup"
+	obsolete := []string{".semserver-1.tmp", "semserver-20010101T000000Z" + suffix, "semserver-29980101T000000Z" + suffix}
+	newest := "semserver-29990101T000000Z" + suffix
 	for _, name := range slices.Concat(foreign, obsolete, []string{newest}) {
 		writeFile(t, filepath.Join(dir, name), "")
 		noError(t, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Now().Add(-2*time.Hour)))
@@ -106,13 +111,66 @@ func TestSemctlKeepDeletesOnlyOldBackups(t *testing.T) {
 	s.run(`semctl backup "$0" --keep 0`, dir, 64, "at least 1")
 	s.run(`semctl backup "$0/file" --keep 2`, dir, 64, "needs a directory")
 
-	s.run(`semctl backup "$0" --keep 2`, dir, 0, `semserver-\d{8}T\d{6}Z\.backup`)
+	s.run(`semctl backup "$0" --keep 2`, dir, 0, `semserver-\d{8}T\d{6}Z`+suffix)
 
 	saved := must(filepath.Glob(filepath.Join(dir, "semserver-20*")))[0]
 	kept := append(foreign, inProgress, newest, filepath.Base(saved))
 	slices.Sort(kept)
 	wantFiles(t, dir, kept...)
 	s.run(`semctl restore "$0" --yes`, saved, 0, "restored 1 semaphore")
+}
+
+func TestSemctlKeepSparesTheBackupsFromBeforeALossOfData(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			t.Parallel()
+			var nodes testserver.Nodes
+			if size == 1 {
+				nodes = testserver.Nodes{testserver.Start(t)}
+			} else {
+				nodes = testserver.Config{Flags: steady}.StartCluster(t, size).Nodes
+			}
+			dir := t.TempDir()
+			backUp := func(n *testserver.Node, wantCount int) {
+				t.Helper()
+				command(t, n.Addr, `semctl backup "$0" --keep 1 --timeout 1m`, dir).start().wantExit(0)
+				if files := must(os.ReadDir(dir)); len(files) != wantCount {
+					t.Fatalf("got the files %v, want %d", files, wantCount)
+				}
+			}
+
+			// Neither a restart nor the choice of a node makes it another cluster.
+			backUp(nodes[0], 1)
+			nodes.Kill()
+			nodes.Start()
+			for _, n := range nodes {
+				backUp(n, 1)
+			}
+
+			nodes.Kill()
+			for _, n := range nodes {
+				n.Wipe()
+			}
+			nodes.Start()
+			backUp(nodes[0], 2)
+			backUp(nodes[size-1], 2)
+		})
+	}
+}
+
+func TestSemctlKeepSavesButDeletesNothingWithoutTheClustersID(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t, "--acl-file", tempFile(t, "user default on nopass ~* +@all\nuser saver on >secret ~* +sem.backup\n"))
+	dir := t.TempDir()
+	writeFile(t, filepath.Join(dir, "semserver-20010101T000000Z.backup"), "")
+
+	line := `env SEMSERVER_PASSWORD=secret semctl --user saver backup "$0" --keep 1`
+	command(t, n.Addr, line, dir).start().wantExit(1).awaitOutput(`add \+info`)
+
+	if files := must(os.ReadDir(dir)); len(files) != 2 {
+		t.Errorf("got the files %v, want the old and the new backup", files)
+	}
 }
 
 // The other run would otherwise do the same to this run's backup, and none would be left.
@@ -125,7 +183,7 @@ func TestSemctlKeepSparesTheBackupOfAConcurrentRun(t *testing.T) {
 	run := command(t, network.Addr, `semctl backup "$0" --keep 1 --timeout 1m`, dir).start()
 	testutil.Until(t, "the backup has started", func() bool { return len(must(os.ReadDir(dir))) > 0 })
 
-	other := filepath.Join(dir, "semserver-20010101T000000Z.backup")
+	other := filepath.Join(dir, "semserver-20010101T000000Z-"+s.MustRaft().Leader+".backup")
 	writeFile(t, other, "")
 	network.Restore()
 

@@ -13,7 +13,7 @@ metadata:
     {{- toYaml $labels | nindent 4 }}
 spec:
   schedule: {{ quote $backup.schedule }}
-  # After a disaster, backups of the empty cluster must not displace the good ones.
+  # The pod for browsing has the volume, which may be mountable on only one node.
   suspend: {{ $backup.browse }}
   concurrencyPolicy: Forbid
   jobTemplate:
