@@ -24,11 +24,11 @@ Shrinking never revokes permits: new grants wait until enough are released.
 Capacity 0 pauses the semaphore and keeps its queue.
 
 A semaphore that was created by an acquire is deleted when idle. Its first
-resize makes it permanent, unless you use --idle or --glob.
+resize makes it permanent, unless you use --idle. --glob also keeps an idle
+time that a template has chosen.
 
---glob changes only existing semaphores, and the change ends when one is deleted
-for being idle. For future ones, change the capacity in your code or the
-server's configuration too.`
+--glob changes only existing semaphores. For future ones, change the capacity in
+your code or the server's configuration too.`
 
 type resizeOptions struct {
 	name     string
@@ -121,13 +121,9 @@ func (opts *resizeOptions) logOverruled(out *printer) {
 	if opts.dryRun {
 		verb = "would overrule"
 	}
-	duration := "from now on"
-	if opts.glob {
-		duration = "until a semaphore is deleted, for example after its --idle time"
-	}
 
 	const undo = `to undo that, run "semctl delete NAME" while it is unused, which also deletes its settings`
-	out.log(object{{"event", "overruled"}}, fmt.Sprintf("this %s the capacity in your code %s; %s", verb, duration, undo))
+	out.log(object{{"event", "overruled"}}, fmt.Sprintf("this %s the capacity in your code from now on; %s", verb, undo))
 }
 
 func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server, out *printer) error {
@@ -164,12 +160,16 @@ func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server,
 
 // resizeReport prints the changes of "resize --glob", one semaphore per line, and counts them.
 type resizeReport struct {
-	out     *printer
-	updated int
+	out       *printer
+	updated   int
+	permanent int
 }
 
 func (r *resizeReport) print(diff settings.Diff) error {
 	r.updated++
+	if diff.Permanent {
+		r.permanent++
+	}
 
 	var texts []string
 	var changes []object
@@ -189,8 +189,15 @@ func (r *resizeReport) logSummary(plan *settings.ResizePlan, opts *resizeOptions
 	if opts.from != nil {
 		text += fmt.Sprintf(", %d spared by --from", plan.Spared)
 	}
+	switch {
+	case r.permanent > 0 && opts.dryRun:
+		text += fmt.Sprintf("; up to %d would become permanent, unless you add --idle", r.permanent)
+	case r.permanent > 0:
+		text += fmt.Sprintf("; %d made permanent, which --idle undoes", r.permanent)
+	}
 	r.out.log(object{
 		{"event", "summary"}, {"dry_run", opts.dryRun}, {"updated", r.updated}, {"unchanged", plan.Unchanged}, {"spared", plan.Spared},
+		{"permanent", r.permanent},
 	}, text)
 
 	if plan.OverrulesClients() {

@@ -207,5 +207,43 @@ func testResizeGlobUnderLoad(t *testing.T, addr string) {
 		}
 		return pins[i].Release()
 	})
+
+	semctlOutput(t, addr, "resize --glob 'api:*' --idle 1s")
 	testutil.Until(t, "all semaphores are deleted", func() bool { return semctlOutput(t, addr, "list") == "no semaphores\n" })
+}
+
+func TestSemctlResizeGlobKeepsOnlyChosenIdleTimes(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"cluster", "redis"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			templates := tempFile(t, "semaphores: [{match: template-idle, idle: 1h}, {match: template, capacity: 5}]")
+			config := jobServerConfig("--default-idle", "3h", "--config", templates)
+			if mode == "redis" {
+				config.Redis = redisd.Run(t).URL()
+			}
+			addr := config.Start(t).Addr
+			c := newClient(t, client.Config{Addrs: []string{addr}, Logger: slog.New(slog.DiscardHandler)})
+			wantIdle := map[string]time.Duration{
+				"default": 0, "template": 0, "template-idle": time.Hour, "resized": 2 * time.Hour, "resized-to-default": 3 * time.Hour,
+			}
+			for name := range wantIdle {
+				noError(t, must(c.Acquire(t.Context(), name, client.Capacity(5))).Release())
+			}
+			semctlOutput(t, addr, "resize resized --idle 2h")
+			semctlOutput(t, addr, "resize resized-to-default --idle 3h")
+
+			command(t, addr, "semctl resize --glob '*' 2").start().wantExit(0).awaitOutput("5 updated, 0 unchanged; 2 made permanent")
+
+			for name, want := range wantIdle {
+				var got time.Duration
+				if idle := must(c.Info(t.Context(), name)).Settings.Idle; idle != nil {
+					got = *idle
+				}
+				if got != want {
+					t.Errorf("%s has the idle time %v, want %v", name, got, want)
+				}
+			}
+		})
+	}
 }

@@ -13,6 +13,9 @@ type Diff struct {
 	Created bool
 	Values  []ValueDiff
 	Groups  []GroupDiff // each has values
+
+	// Permanent means that a Resize removes the default idle time. In a plan, it means that it may do so.
+	Permanent bool
 }
 
 // GroupDiff says how the override of one group changes.

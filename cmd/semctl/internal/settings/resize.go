@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
@@ -23,6 +24,8 @@ type Resize struct {
 	From     *int64 // if not nil, spares the semaphores that have another capacity
 	Capacity int64  // or client.KeepCapacity
 	Settings client.Settings
+
+	defaultIdle time.Duration // the server's; set by PlanResize
 }
 
 // ResizePlan is what a Resize does to the semaphores that exist now.
@@ -44,6 +47,12 @@ func (s *Server) PlanResize(ctx context.Context, r Resize) (*ResizePlan, error) 
 			return nil, fmt.Errorf("list the semaphores: %w", err)
 		}
 		byName[info.Name] = info
+	}
+
+	var err error
+	r.defaultIdle, err = admin.DefaultIdle(ctx, s.client)
+	if err != nil {
+		return nil, fmt.Errorf("read the default idle time: %w", err)
 	}
 
 	plan := &ResizePlan{resize: r, server: s}
@@ -95,17 +104,7 @@ func (r Resize) diff(info client.Info) Diff {
 		source := ValueDiff{Key: "capacity_source", From: string(info.CapacitySource), To: string(client.CapacityFromOperator)}
 		values = append(values, source)
 	}
-	return Diff{Name: info.Name, Values: values}
-}
-
-// settingsFor returns the settings to send for a semaphore. They repeat its idle time, because a resize would otherwise make
-// a semaphore permanent that an acquire has created.
-func (r Resize) settingsFor(info client.Info) client.Settings {
-	settings := r.Settings
-	if settings.Idle == nil {
-		settings.Idle = info.Settings.Idle
-	}
-	return settings
+	return Diff{Name: info.Name, Values: values, Permanent: r.mayMakePermanent(info)}
 }
 
 // Validate returns the error with which the server would reject one of the changes, as far as it can tell in advance.
@@ -138,7 +137,7 @@ func (p *ResizePlan) apply(ctx context.Context, info client.Info) outcome {
 	diff, err := p.resizeOne(ctx, info)
 	switch {
 	case err == nil:
-		return outcome{diff: diff}
+		return outcome{diff: p.server.confirmPermanent(ctx, diff)}
 	case errors.Is(err, client.ErrNoSemaphore):
 		return outcome{}
 	case errors.Is(err, client.ErrUncertain):

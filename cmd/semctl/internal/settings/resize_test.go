@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/semservertest"
 )
@@ -37,4 +38,11 @@ func TestResizeRespectsChangesAfterThePlan(t *testing.T) {
 	idle := entry("idle", 3)
 	idle.Settings.Idle = semaphore.Some(time.Hour)
 	wantStored(t, s, entry("exception", 20), idle)
+}
+
+func TestResizeDoesNotKeepTheIdleTimeOfACrowdedServer(t *testing.T) {
+	info := client.Info{Settings: client.Settings{Idle: new(fsm.CrowdedIdle)}}
+	if idle := (Resize{Capacity: 3}).settingsFor(info).Idle; idle != nil {
+		t.Errorf("the resize sets the idle time %v, want none", *idle)
+	}
 }
