@@ -6,6 +6,7 @@ import re
 import socket
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from pathlib import PurePath
 from urllib.parse import unquote
 
 DEFAULT_PORT = 7360
@@ -155,8 +156,14 @@ def find_login(username: str | None, password: str | None, password_file: StrPat
     try:
         login.reload()
     except OSError as error:
-        # The path may be the password itself, given in place of its file.
-        raise ValueError(f"cannot read the password file: {error.strerror}") from None
+        cause = error if password_file and _is_path(password_file) else error.strerror
+        raise ValueError(f"cannot read the password file: {cause}") from None
     if password_file and not login.password:
         raise ValueError(f"the first line of the password file {os.fspath(password_file)!r} is empty")
     return login
+
+
+def _is_path(text: StrPath) -> bool:
+    """Report whether text, or its first folder, exists. Otherwise it may be the password, given in place of its file."""
+    folders = PurePath(text).parents[:-1]  # without the root or "."
+    return os.path.exists(folders[-1] if folders else text)

@@ -80,6 +80,9 @@ final class Login {
         try (BufferedReader reader = Files.newBufferedReader(file)) {
             line = reader.readLine();
         } catch (IOException e) {
+            if (isPath(file)) {
+                throw new Failure(Failure.Kind.MISCONFIGURED, "cannot read the password file " + file, e);
+            }
             // The path may be the password itself, given in place of its file. The message of e repeats it.
             String cause = e.getClass().getSimpleName();
             throw new Failure(Failure.Kind.MISCONFIGURED, "cannot read the password file: " + cause, null);
@@ -89,5 +92,14 @@ final class Login {
             throw new Failure(Failure.Kind.MISCONFIGURED, "the password file " + file + " is empty", null);
         }
         return line;
+    }
+
+    /** Reports whether the first name of a path exists. */
+    private static boolean isPath(Path file) {
+        Path first = file;
+        while (first.getNameCount() > 1) {
+            first = first.getParent();
+        }
+        return Files.exists(first);
     }
 }
