@@ -207,6 +207,11 @@ func (s *State) reacquire(sem *semState, g *grant, req *semaphore.Acquire) semap
 		return s.reissue(sem, g, req)
 	}
 
+	// A client renews a replayed grant, and acquires again if that fails. A replay would keep it in that loop.
+	if s.version >= versionKeepsLeases && sem.rec.isPastMaxHold(g, s.now) {
+		return reject(errPastMaxHold)
+	}
+
 	// This reply tells the holder of the grant. The node that handled the first request may have failed to deliver it,
 	// and must no longer be able to revoke it.
 	s.updateGrant(sem, g, markDelivered)

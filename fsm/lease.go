@@ -30,7 +30,7 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 		return notRenewed(semaphore.LeaseReplaced)
 	}
 	if sem.rec.isPastMaxHold(g, s.now) {
-		s.expireNow(sem, g)
+		s.refuseRenewal(sem, g)
 		return notRenewed(semaphore.LeaseMaxHold)
 	}
 
@@ -40,13 +40,16 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 	}
 	end := sem.rec.leaseEnd(g.granted, s.now, length)
 
-	// If MAXLEASE was lowered, the new lease can end before the previous one. A holder that misses this reply goes on
-	// relying on that one, so it stays in force unless the holder has asked for another length. PERSIST is not kept, or
-	// MAXLEASE would never apply.
-	expiry := end
-	if req.Lease == 0 && g.end != never {
-		expiry = max(end, min(g.end, sem.rec.holdEnd(g.granted)))
+	// If MAXLEASE or MAXHOLD was lowered, the new lease can end before the previous one. A holder that misses this reply
+	// goes on relying on that one, so it stays in force, unless the holder has asked for a shorter one.
+	promised := s.promisedEnd(sem, g)
+	if req.Lease != 0 {
+		promised = min(promised, s.now.add(length))
 	}
+	if s.version < versionKeepsLeases {
+		promised = min(promised, sem.rec.holdEnd(g.granted))
+	}
+	expiry := max(end, promised)
 
 	s.updateGrant(sem, g, func(g *grant) {
 		markDelivered(g)
@@ -63,7 +66,34 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 	return semaphore.Reply{Value: remainingMillis(end, s.now), LeaseReason: sem.rec.leaseReason(g.granted, end, length)}
 }
 
-// notRenewed returns the reply to a Renew whose holder has no permits.
+// promisedEnd returns until when a grant stays held, even if the settings no longer allow that.
+//
+// PERSIST is not kept, or MAXLEASE and MAXHOLD would never apply. Its holder gets one default lease to stop its work.
+func (s *State) promisedEnd(sem *semState, g *grant) Time {
+	if g.end != never {
+		return g.end
+	}
+	length := sem.rec.leaseLength(0, micros(s.limits.DefaultLease))
+	return s.now.add(sem.rec.capLease(length))
+}
+
+// refuseRenewal handles the Renew of a grant that is past MAXHOLD. The holder's work is still running, so the grant
+// stays until the holder releases it, or its lease ends.
+func (s *State) refuseRenewal(sem *semState, g *grant) {
+	if s.version < versionKeepsLeases {
+		s.expireNow(sem, g)
+		return
+	}
+
+	end := s.promisedEnd(sem, g)
+	s.updateGrant(sem, g, func(g *grant) {
+		markDelivered(g)
+		g.end = end
+	})
+	s.schedule(sem)
+}
+
+// notRenewed returns the reply to a Renew whose holder must stop its work.
 func notRenewed(reason semaphore.LeaseReason) semaphore.Reply {
 	return semaphore.Reply{Value: semaphore.Number(0), LeaseReason: reason}
 }

@@ -30,31 +30,28 @@ func TestLoweringMaxHoldKeepsCurrentLeases(t *testing.T) {
 	}
 }
 
-func TestRenewPastMaxHoldExpiresTheLease(t *testing.T) {
+func TestRenewPastMaxHoldKeepsTheGrantUntilItsRelease(t *testing.T) {
 	n, token := pastMaxHold(t, semaphore.Settings{})
 	wantNumber(t, n.at(250, renew("a")), 0)
+	wantNumber(t, n.at(251, semaphore.Check{Key: "k", Holder: "a", Token: token}), 1)
+
+	wantNumber(t, n.at(260, release("a")), 1)
 	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want b", got)
 	}
-	wantNumber(t, n.at(250, semaphore.Check{Key: "k", Holder: "a", Token: token}), 0)
-	wantNumber(t, n.at(250, release("a")), 0)
-	info := n.info(250, "k")
-	if c := info.Counters; c.Expirations != 1 || c.Renewals != 0 || c.Releases != 0 || c.HeldTotal != ms(250) {
-		t.Errorf("got %+v, want one expiration after 250 ms", c)
-	}
-	rows := n.one(n.at(250, semaphore.Holders{Key: "k", Count: 10})).(*semaphore.HolderPage).Rows
-	if len(rows) != 1 || rows[0].Holder != "b" {
-		t.Errorf("got holders %+v, want b alone", rows)
+	info := n.info(260, "k")
+	if c := info.Counters; c.Expirations != 0 || c.Renewals != 0 || c.Releases != 1 || c.HeldTotal != ms(260) {
+		t.Errorf("got %+v, want one release after 260 ms", c)
 	}
 }
 
-func TestRenewPastMaxHoldQuarantinesThePermit(t *testing.T) {
-	n, _ := pastMaxHold(t, semaphore.Settings{Quarantine: semaphore.Some(ms(50))})
+func TestPersistPastMaxHoldGetsOneLastLease(t *testing.T) {
+	n, token := pastMaxHold(t, semaphore.Settings{Lease: semaphore.Some(ms(500))})
 	wantNumber(t, n.at(250, renew("a")), 0)
-	if info := n.info(299, "k"); info.Quarantined != 1 || info.InUse != 0 || info.Waiters != 1 {
-		t.Errorf("got %+v, want the permit in quarantine", info)
-	}
-	n.at(300)
+	wantNumber(t, n.at(700, renew("a")), 0) // does not start another
+	wantNumber(t, n.at(749, semaphore.Check{Key: "k", Holder: "a", Token: token}), 1)
+
+	n.at(750)
 	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want b", got)
 	}

@@ -309,6 +309,9 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 		return code(semaphore.CodeConflict)
 	}
 	if !q.NewToken || (g.owner != "" && g.owner == q.Owner) {
+		if m.pastMaxHold(s, g) {
+			return code(semaphore.CodeConflict)
+		}
 		g.ticket, g.revokeAt = semaphore.Ticket{}, 0
 		return semaphore.Reply{Value: m.describe(s, g, t, true)}
 	}
@@ -373,31 +376,37 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 		return answer(0, semaphore.LeaseNotHeld)
 	case q.Token != 0 && g.token != q.Token:
 		return answer(0, semaphore.LeaseReplaced)
-	case m.pastMaxHold(s, g):
-		g.end = m.now
-		m.expire(s, g)
-		m.serve(s)
+	}
+	g.ticket, g.revokeAt = semaphore.Ticket{}, 0
+
+	promised := g.end
+	if promised < 0 {
+		last := s.leaseOf(0, us(m.limits.DefaultLease))
+		if s.exceedsMaxLease(last) {
+			last = us(s.set.MaxLease.Value)
+		}
+		promised = m.now + last
+	}
+	if m.pastMaxHold(s, g) {
+		g.end = promised
 		return answer(0, semaphore.LeaseMaxHold)
 	}
+
 	length := askedLease(q.Lease)
 	if length == 0 {
 		length = g.length
 	}
-	promised := g.end
 	m.setLease(s, g, s.leaseOf(length, 0))
-	g.ticket, g.revokeAt = semaphore.Ticket{}, 0
 	s.counters.Renewals++
 	if g.end < 0 {
 		return number(-1)
 	}
 	reply := answer(max(1, (g.end-m.now)/1000), s.reason(g))
 
-	if limit := g.granted + us(s.set.MaxHold.Value); s.set.MaxHold.Set && promised > limit {
-		promised = limit
+	if q.Lease > 0 {
+		promised = min(promised, m.now+us(q.Lease))
 	}
-	if q.Lease == 0 && promised > g.end {
-		g.end = promised
-	}
+	g.end = max(g.end, promised)
 	return reply
 }
 

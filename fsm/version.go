@@ -8,16 +8,22 @@ import "fmt"
 // follows, and the format of snapshots. The leader writes the newest version that all nodes implement into each
 // entry. Like etcd's cluster version, the version of the state follows the log and never decreases.
 //
-// Version 1 is frozen from 0.1.0 on, so a change to any of the three needs version 2:
+// A released version is frozen, so a change to any of the three needs the next one:
 //
-//  1. Set NewestVersion to 2, and record its checksums in version_test.go. Those of version 1 must not change.
+//  1. Raise NewestVersion, and record its checksums in version_test.go. Those of earlier versions must not change.
 //  2. Make a changed rule conditional on State.version, so that all nodes switch at the same entry.
-//  3. Keep a new request or option out of the log until State.Version is 2, because the other nodes cannot
+//  3. Keep a new request or option out of the log until State.Version has risen, because the other nodes cannot
 //     execute it. A node that has just started may see an outdated State.Version, so it must catch up with the
 //     leader before it rejects such a request.
 const (
 	OldestVersion = 1
-	NewestVersion = 1
+	NewestVersion = 2
+)
+
+// The first version of each rule that version 1 does not have.
+const (
+	// versionKeepsLeases: a lower MAXHOLD no longer cuts a lease that the holder was promised.
+	versionKeepsLeases = 2
 )
 
 func checkVersion(version int) error {

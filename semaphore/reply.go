@@ -89,7 +89,7 @@ type LeaseReason uint8
 const (
 	LeaseNone     LeaseReason = iota // no setting has shortened the lease
 	LeaseMaxLease                    // the requested length exceeds MAXLEASE
-	LeaseMaxHold                     // the lease ends at MAXHOLD, or this renewal has ended the grant for its age
+	LeaseMaxHold                     // the lease ends at MAXHOLD, or the grant is too old for this renewal
 
 	// A renewal has found no grant. A backend does not remember grants, so it cannot tell a release from an expiry.
 	LeaseNotHeld  // the holder has none

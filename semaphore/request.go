@@ -88,8 +88,9 @@ type Release struct {
 	Cost OptionalInt
 }
 
-// Renew sets the lease of a grant, counted from now. Without a Lease it ends the grant no earlier than before, except at
-// MAXHOLD, or if the lease was Persist. So the grant may last longer than the reply says.
+// Renew sets the lease of a grant, counted from now. The grant ends no earlier than before, unless Lease asks for that, or
+// the lease was Persist. So after MAXLEASE or MAXHOLD was lowered, the grant may last longer than the reply says, even
+// if that is 0.
 type Renew struct {
 	Key    string
 	Holder string

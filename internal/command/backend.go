@@ -25,7 +25,7 @@ func permitCommands() []*Spec {
 			Reply:   "1, or 0 if it held none."},
 		{Name: "sem.renew", Usage: "key holder [LEASE ms | PERSIST] [TOKEN token] [DETAILS]", Flags: Write | Fast, parse: parseRenew,
 			Summary: "Restarts a holder's lease. If the renewal fails, or gives you less time than you asked for, DETAILS adds the reason to the reply.",
-			Reply:   "The new lease, -1 for PERSIST, or 0 if the permit is no longer held. With `DETAILS`, [named fields](#detailed-replies)."},
+			Reply:   "The new lease, -1 for PERSIST, or 0 if the permit is lost. With `DETAILS`, [named fields](#detailed-replies)."},
 		{Name: "sem.cancel", Usage: "key holder [OWNER id]", Flags: Write | Fast, parse: parseCancel,
 			Summary: "Removes a holder from the wait queue.",
 			Reply:   "1, or 0 if it was not waiting."},

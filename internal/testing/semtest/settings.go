@@ -134,7 +134,10 @@ func resizeChangesSettingsForLaterGrants(s *sem) {
 func oldGrantCases() []testCase {
 	return []testCase{
 		{"FreshDoesNotEvadeMaxHold", freshDoesNotEvadeMaxHold},
-		{"FreshIsRejectedPastALowerMaxHold", freshIsRejectedPastALowerMaxHold},
+		{"RepeatIsRejectedPastALowerMaxHold", repeatIsRejectedPastALowerMaxHold},
+		{"RefusedRenewalKeepsAPromisedLease", refusedRenewalKeepsAPromisedLease},
+		{"LowerMaxHoldKeepsAPromisedLease", lowerMaxHoldKeepsAPromisedLease},
+		{"LowerMaxHoldEndsPersistAfterOneLease", lowerMaxHoldEndsPersistAfterOneLease},
 		{"LowerMaxLeaseKeepsAPromisedLease", lowerMaxLeaseKeepsAPromisedLease},
 		{"NewQuarantineCoversOlderGrants", newQuarantineCoversOlderGrants},
 		{"RemovedQuarantineFreesOlderGrants", removedQuarantineFreesOlderGrants},
@@ -159,7 +162,7 @@ func freshDoesNotEvadeMaxHold(s *sem) {
 	s.notBefore(began, hold)
 }
 
-func freshIsRejectedPastALowerMaxHold(s *sem) {
+func repeatIsRejectedPastALowerMaxHold(s *sem) {
 	const hold = 50 * time.Millisecond
 	s.create(1)
 	g := s.grant(semaphore.Acquire{Holder: "a", Lease: long})
@@ -167,7 +170,63 @@ func freshIsRejectedPastALowerMaxHold(s *sem) {
 	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: semaphore.SomeInt(1), Settings: semaphore.Settings{MaxHold: semaphore.Some(hold)}})
 
 	s.wantRejected(semaphore.CodeConflict, s.request(semaphore.Acquire{Holder: "a", NewToken: true}))
+	s.wantRejected(semaphore.CodeConflict, s.request(semaphore.Acquire{Holder: "a"}))
 	equal(s, "check", s.check(g), 1)
+}
+
+func (s *sem) setMaxHold(hold time.Duration) {
+	s.Helper()
+	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Settings: semaphore.Settings{MaxHold: semaphore.Some(hold)}})
+}
+
+// The holder's work is still running when it learns that it must stop.
+func refusedRenewalKeepsAPromisedLease(s *sem) {
+	s.create(1)
+	g := s.grant(semaphore.Acquire{Holder: "a", Lease: long})
+	next := s.wait(semaphore.Acquire{Holder: "b", Wait: long})
+	s.sleep(10 * time.Millisecond)
+	s.setMaxHold(time.Millisecond)
+
+	for _, lease := range []time.Duration{0, time.Millisecond, long} {
+		reply := s.do(semaphore.Renew{Key: s.key, Holder: "a", Lease: lease})
+		equal(s, "renewed lease", reply.Value, any(semaphore.Number(0)))
+		equal(s, "reason", reply.LeaseReason, semaphore.LeaseMaxHold)
+	}
+	s.sleep(10 * time.Millisecond)
+	equal(s, "check", s.check(g), 1)
+	s.wantUsage(1, 0, 1)
+
+	s.setMaxHold(0) // or the next grant could expire before the test sees it
+	equal(s, "release", s.release("a"), 1)
+	next.granted()
+}
+
+// The holder may never see the reply to its renewal.
+func lowerMaxHoldKeepsAPromisedLease(s *sem) {
+	const hold = 500 * time.Millisecond
+	s.create(2)
+	routine := s.grant(semaphore.Acquire{Holder: "routine", Lease: long})
+	explicit := s.grant(semaphore.Acquire{Holder: "explicit", Lease: long})
+	s.setMaxHold(hold)
+
+	if left := max(s.renew("routine", 0), s.renew("explicit", long)); left > hold.Milliseconds() {
+		s.Fatalf("renew: got %d ms, want what is left of %v", left, hold)
+	}
+	s.sleep(hold + 100*time.Millisecond)
+	equal(s, "check after a routine renewal", s.check(routine), 1)
+	equal(s, "check after a renewal with a lease", s.check(explicit), 1)
+}
+
+func lowerMaxHoldEndsPersistAfterOneLease(s *sem) {
+	const lease = 200 * time.Millisecond
+	s.create(1, semaphore.Settings{Lease: semaphore.Some(lease)})
+	g := s.grant(semaphore.Acquire{Holder: "a", Lease: semaphore.Persist})
+	s.sleep(10 * time.Millisecond)
+	s.setMaxHold(time.Millisecond)
+
+	began := time.Now()
+	equal(s, "renewed lease", s.renew("a", 0), 0)
+	s.awaitExpiry(g, began, lease)
 }
 
 // The holder may never see the reply to its renewal.

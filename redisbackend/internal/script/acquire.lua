@@ -127,6 +127,11 @@ local function acquire_again(grant, request)
     return 'grant', describe_again(grant, true)
   end
 
+  -- A client renews a replayed grant, and acquires again if that fails. A replay would keep it in that loop.
+  if Leases.is_past_max_hold(grant) then
+    return 'error', Errors.PAST_MAX_HOLD
+  end
+
   -- The client has retried. From now on it may have the grant, so the first request must not revoke it.
   grant.ticket = 0 -- a revoke must present the grant's ticket, and none matches 0
   Grants.write(grant)

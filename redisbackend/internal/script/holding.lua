@@ -51,25 +51,30 @@ function Holding.renew(request)
   if Permits.closed then
     return 'lease', 0, 'not_held'
   end
+
+  local promised_end = Leases.promised_end(grant)
+  grant.ticket = 0 -- a client has the grant, so it must not be revoked
+
+  -- The holder's work is still running, so the grant stays until the holder releases it, or its lease ends.
   if Leases.is_past_max_hold(grant) then
-    grant.expires_at = Call.now
-    Grants.expire(grant)
+    Leases.set_end(grant, promised_end)
+    Grants.write(grant)
     return 'lease', 0, 'max_hold'
   end
 
-  local previous_end = grant.expires_at
   Leases.start(grant, request.lease_ms > 0 and request.lease_ms or grant.lease_ms)
   local remaining_ms = Call.remaining(grant.expires_at)
   local reason = Grants.lease_reason(grant) or 'none'
 
-  -- If MAXLEASE was lowered, the new lease can end before the previous one. A holder that misses this reply goes on
-  -- relying on that one, so it stays in force unless the holder has asked for another length. PERSIST is not kept, or
-  -- MAXLEASE would never apply.
-  if request.lease_ms == 0 and previous_end > grant.expires_at and previous_end ~= Util.FOREVER then
-    Leases.set_end(grant, previous_end)
+  -- If MAXLEASE or MAXHOLD was lowered, the new lease can end before the previous one. A holder that misses this reply
+  -- goes on relying on that one, so it stays in force, unless the holder has asked for a shorter one.
+  if request.lease_ms > 0 then
+    promised_end = math.min(promised_end, Call.now + request.lease_ms)
+  end
+  if promised_end > grant.expires_at then
+    Leases.set_end(grant, promised_end)
   end
 
-  grant.ticket = 0 -- a client has the grant, so it must not be revoked
   Grants.write(grant)
   Sem.renewals = Sem.renewals + 1
   return 'lease', remaining_ms, reason

@@ -24,12 +24,8 @@ function Leases.request_error(lease_ms)
   return Leases.limit_error(lease_ms, Sem.max_lease_ms, Sem.max_hold_ms)
 end
 
--- set_end sets the expires_at and score of a grant, within MAXHOLD.
+-- set_end sets the expires_at and score of a grant.
 function Leases.set_end(grant, expires_at)
-  if Sem.max_hold_ms > 0 then
-    expires_at = math.min(expires_at, grant.granted_at + Sem.max_hold_ms)
-  end
-
   grant.expires_at = expires_at
   if grant.origin == Record.RAW then
     grant.score = expires_at -- no quarantine, because a raw holder has no record to keep expires_at in
@@ -38,20 +34,44 @@ function Leases.set_end(grant, expires_at)
   end
 end
 
+-- default_length returns the lease of a request that names none.
+local function default_length()
+  if Sem.lease_ms > 0 then
+    return Sem.lease_ms
+  end
+  return Call.caller.default_lease_ms
+end
+
+-- end_within_max_lease returns the end of a lease that starts now.
+local function end_within_max_lease(lease_ms)
+  if Sem.max_lease_ms > 0 then
+    return Call.now + math.min(lease_ms, Sem.max_lease_ms)
+  end
+  return Call.now + lease_ms
+end
+
 -- start sets the lease_ms, expires_at and score of a grant, for a lease that starts now.
 function Leases.start(grant, lease_ms)
   if lease_ms == 0 then
-    lease_ms = Sem.lease_ms
-  end
-  if lease_ms == 0 then
-    lease_ms = Call.caller.default_lease_ms
+    lease_ms = default_length()
   end
   grant.lease_ms = lease_ms
 
-  if Sem.max_lease_ms > 0 then
-    lease_ms = math.min(lease_ms, Sem.max_lease_ms)
+  local expires_at = end_within_max_lease(lease_ms)
+  if Sem.max_hold_ms > 0 then
+    expires_at = math.min(expires_at, grant.granted_at + Sem.max_hold_ms)
   end
-  Leases.set_end(grant, Call.now + lease_ms)
+  Leases.set_end(grant, expires_at)
+end
+
+-- promised_end returns until when a grant stays held, even if the settings no longer allow that.
+--
+-- PERSIST is not kept, or MAXLEASE and MAXHOLD would never apply. Its holder gets one default lease to stop its work.
+function Leases.promised_end(grant)
+  if grant.expires_at ~= Util.FOREVER then
+    return grant.expires_at
+  end
+  return end_within_max_lease(default_length())
 end
 
 -- is_past_max_hold reports whether a grant is too old for another lease. That happens only after MAXHOLD was lowered.
