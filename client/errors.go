@@ -154,8 +154,8 @@ var (
 	ErrNotHeld = errors.New("the server reports that it is no longer held")
 	// ErrNotRenewed means that no renewal succeeded before the lease ran out.
 	ErrNotRenewed = errors.New("the lease could not be renewed in time")
-	// ErrMaxHold means that the permit reached the semaphore's MAXHOLD. If the server has ended it early, because
-	// MAXHOLD was lowered, the error matches ErrNotHeld too.
+	// ErrMaxHold means that the permit reached the semaphore's MAXHOLD. If the server has refused a renewal, because
+	// MAXHOLD was lowered, the error matches ErrNotHeld too. Others then get the permit at its release, or when its lease ends.
 	ErrMaxHold = errors.New("it reached the maximum hold time (MAXHOLD)")
 )
 

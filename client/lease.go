@@ -32,7 +32,7 @@ const (
 // tests/spin/leases.pml checks that it ends before the lease on the server does.
 type lease struct {
 	start  time.Duration // read before the request was sent, so never later than the start on the server
-	length time.Duration // as granted, or Forever; 0 if a renewal has found the grant gone
+	length time.Duration // as granted, or Forever; 0 if a renewal was refused
 	reason LeaseReason
 }
 

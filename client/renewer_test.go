@@ -218,6 +218,38 @@ func wantLoss(t *testing.T, p *Permit, want ...error) {
 	}
 }
 
+func TestPermitPastALowerMaxHoldIsHeldUntilItEnds(t *testing.T) {
+	t.Parallel()
+	const length = 90 * time.Second
+	for name, end := range map[string]func(f *fixture, p *Permit, advance func(time.Duration)) error{
+		"Release": func(f *fixture, p *Permit, advance func(time.Duration)) error {
+			advance(length / 3)
+			testutil.Until(f, "the permit is lost", func() bool { return p.Err() != nil })
+			_, err := f.direct.Acquire(f.Context(), "s", Wait(0))
+			wantErr(f, err, ErrNoPermit)
+			return p.Release()
+		},
+		"ReleaseAt": func(f *fixture, p *Permit, _ func(time.Duration)) error {
+			return p.ReleaseAt(f.Context(), time.Now().Add(time.Minute))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := setup(t)
+			c, advance := connectWithClock(t, f.addr)
+			p := acquire(t, c, Lease(length))
+			_, err := f.direct.Resize(t.Context(), "s", 1, Settings{MaxHold: new(time.Millisecond)})
+			wantErr(t, err, nil)
+			time.Sleep(2 * time.Millisecond)
+
+			wantErr(t, end(f, p, advance), ErrMaxHold)
+
+			info, err := f.direct.Info(t.Context(), "s")
+			wantErr(t, err, nil)
+			wantEqual(t, "permits in use", info.InUse, 0)
+		})
+	}
+}
+
 func TestLeaseFollowsMaxLeaseDownAndUp(t *testing.T) {
 	f := setup(t)
 	c, advance := connectWithClock(t, f.addr)

@@ -77,11 +77,18 @@ func TestLossByMaxHoldBelowFirstLease(t *testing.T) {
 	})
 }
 
+// The permit stays held while the work stops, and is released afterwards.
 func TestLossByLoweredMaxHold(t *testing.T) {
 	run(t, bothBackends, func(f *fixture) {
-		holder := f.client().hold("s", "capacity=1", "lease=9000", "failopen=1")
+		holder := f.client().hold("s", "capacity=1", "lease=24000", "failopen=1")
 		f.do("SEM.RESIZE", "s", 1, "MAXHOLD", 1)
+		holder.wantReportedLost()
+		if got := f.info("s", "in_use"); got != 1 {
+			f.Errorf("got %d permits in use while the work is running, want 1", got)
+		}
+
 		holder.wantLostBecause("MAXHOLD")
+		f.await("s", "releases", 1)
 	})
 }
 
