@@ -48,6 +48,7 @@ linters:
             - $gostd
             - github.com/semserver/semserver/fsm
             - github.com/semserver/semserver/internal/backupfile
+            - github.com/semserver/semserver/internal/glob
             - github.com/semserver/semserver/semaphore
             - github.com/tidwall/btree
             - github.com/tinylib/msgp

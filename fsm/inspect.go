@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -35,7 +36,7 @@ func (s *State) Peek(request semaphore.Request) semaphore.Reply {
 // checkToken answers whether a holder has a grant with exactly this token.
 func (s *State) checkToken(req *semaphore.Check) semaphore.Reply {
 	_, g := s.findGrant(req.Key, req.Holder, 0)
-	if g == nil || g.token != req.Token {
+	if g == nil || g.token != req.Token || !glob.AllowsGroup(req.OnlyGroups, g.group()) {
 		return no()
 	}
 	return yes()
@@ -44,7 +45,7 @@ func (s *State) checkToken(req *semaphore.Check) semaphore.Reply {
 // position answers a waiter's rank in the queue of its group.
 func (s *State) position(req *semaphore.Position) semaphore.Reply {
 	sem, w := s.findWaiter(req.Key, req.Holder)
-	if w == nil || !s.wantReplies {
+	if w == nil || !s.wantReplies || !glob.AllowsGroup(req.OnlyGroups, w.group()) {
 		return no()
 	}
 

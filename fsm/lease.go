@@ -3,6 +3,7 @@ package fsm
 import (
 	"time"
 
+	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -23,7 +24,7 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
-	if g == nil {
+	if g == nil || !glob.AllowsGroup(req.OnlyGroups, g.group()) {
 		return notRenewed(semaphore.LeaseNotHeld)
 	}
 	if req.Token != 0 && req.Token != g.token {

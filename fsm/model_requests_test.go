@@ -2,7 +2,9 @@ package fsm
 
 import (
 	"cmp"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -47,7 +49,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 	switch q := q.(type) {
 	case semaphore.Release:
 		g := s.grant(q.Holder)
-		if g == nil || q.Token != 0 && g.token != q.Token || otherOwner(q.Owner, g.owner) {
+		if g == nil || q.Token != 0 && g.token != q.Token || otherOwner(q.Owner, g.owner) || otherGroup(q.OnlyGroups, g.group) {
 			return number(0)
 		}
 		if q.Cost.Set {
@@ -72,7 +74,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		m.serve(s)
 		return number(1)
 	case semaphore.Position:
-		if w := s.waiter(q.Holder); w != nil {
+		if w := s.waiter(q.Holder); w != nil && !otherGroup(q.OnlyGroups, w.group) {
 			return number(int64(slices.Index(s.queueOf(w.group), w) + 1))
 		}
 		return number(0)
@@ -92,7 +94,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		}
 		return m.cancel(s, w)
 	case semaphore.Check:
-		if g := s.grant(q.Holder); g != nil && g.token == q.Token {
+		if g := s.grant(q.Holder); g != nil && g.token == q.Token && !otherGroup(q.OnlyGroups, g.group) {
 			return number(1)
 		}
 		return number(0)
@@ -141,12 +143,21 @@ func (s *modelSem) pauseOf(q semaphore.Pause) int64 {
 
 func otherOwner(requested, stored string) bool { return requested != "" && requested != stored }
 
+func otherGroup(patterns semaphore.GroupPatterns, group string) bool {
+	list := strings.Split(string(patterns), " ")
+	matches := func(pattern string) bool {
+		matched, _ := path.Match(pattern, group)
+		return matched
+	}
+	return patterns != "" && !slices.ContainsFunc(list[:len(list)-1], matches)
+}
+
 func (m *model) cancelHolder(s *modelSem, q semaphore.Cancel) semaphore.Reply {
-	if absent := m.absentee(s, q.Holder); !otherOwner(q.Owner, absent.owner) {
+	if absent := m.absentee(s, q.Holder); !otherOwner(q.Owner, absent.owner) && !otherGroup(q.OnlyGroups, absent.group) {
 		m.absent = without(m.absent, absent)
 	}
 	w := s.waiter(q.Holder)
-	if w != nil && otherOwner(q.Owner, w.owner) {
+	if w != nil && (otherOwner(q.Owner, w.owner) || otherGroup(q.OnlyGroups, w.group)) {
 		return number(0)
 	}
 	return m.cancel(s, w)
@@ -372,7 +383,7 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 	switch {
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
-	case g == nil:
+	case g == nil || otherGroup(q.OnlyGroups, g.group):
 		return answer(0, semaphore.LeaseNotHeld)
 	case q.Token != 0 && g.token != q.Token:
 		return answer(0, semaphore.LeaseReplaced)

@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"github.com/semserver/semserver/internal/glob"
+	"github.com/semserver/semserver/semaphore"
+)
 
 // release ends a grant, and passes its permits on to the waiters.
 func (s *State) release(req *semaphore.Release) semaphore.Reply {
@@ -8,7 +11,7 @@ func (s *State) release(req *semaphore.Release) semaphore.Reply {
 		return reject(semaphore.OutOfRange("COST"))
 	}
 	sem, g := s.findGrant(req.Key, req.Holder, req.Token)
-	if g == nil || !matchesOwner(req.Owner, g.owner()) {
+	if g == nil || !matchesOwner(req.Owner, g.owner()) || !glob.AllowsGroup(req.OnlyGroups, g.group()) {
 		return no()
 	}
 	if req.Force {
@@ -59,12 +62,16 @@ func (s *State) revoke(req *Revoke) semaphore.Reply {
 
 // cancel ends the wait of a holder, or drops the position of an absent one.
 func (s *State) cancel(req *semaphore.Cancel) semaphore.Reply {
+	mayCancel := func(owner, group string) bool {
+		return matchesOwner(req.Owner, owner) && glob.AllowsGroup(req.OnlyGroups, group)
+	}
+
 	sem, w := s.findWaiter(req.Key, req.Holder)
-	if w != nil && matchesOwner(req.Owner, w.owner()) {
+	if w != nil && mayCancel(w.owner(), w.group()) {
 		s.cancelWaiter(sem, w)
 		return yes()
 	}
-	if a := s.absent.find(req.Key, req.Holder); a != nil && matchesOwner(req.Owner, a.owner) {
+	if a := s.absent.find(req.Key, req.Holder); a != nil && mayCancel(a.owner, a.group) {
 		s.removeAbsentee(a)
 	}
 	return no()

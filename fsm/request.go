@@ -19,6 +19,10 @@ const (
 	kindAcquire = 1
 	kindRelease = 2
 	kindRenew   = 3
+
+	// These are followed by OnlyGroups, which is not empty, and then by the fields of the plain kind.
+	kindReleaseInGroups = 4
+	kindRenewInGroups   = 5
 )
 
 // Semaphore returns the key.
@@ -36,12 +40,32 @@ func AppendRequest(dst []byte, request semaphore.Request) []byte {
 	case semaphore.Acquire:
 		return appendAcquire(append(dst, kindAcquire), &r)
 	case semaphore.Release:
-		return appendRelease(append(dst, kindRelease), &r)
+		return appendRelease(appendKind(dst, kindRelease, kindReleaseInGroups, r.OnlyGroups), &r)
 	case semaphore.Renew:
-		return appendRenew(append(dst, kindRenew), &r)
+		return appendRenew(appendKind(dst, kindRenew, kindRenewInGroups, r.OnlyGroups), &r)
 	default:
 		return appendMessage(append(dst, kindMessage), wrapRequest(request))
 	}
+}
+
+// appendKind appends the plain kind, or the other one and the groups if there are any.
+func appendKind(dst []byte, plain, inGroups byte, groups semaphore.GroupPatterns) []byte {
+	if groups == "" {
+		return append(dst, plain)
+	}
+	return appendText(append(dst, inGroups), string(groups))
+}
+
+// onlyGroups reads what appendKind has written after the kind.
+func (r *reader) onlyGroups(kind byte) semaphore.GroupPatterns {
+	if kind != kindReleaseInGroups && kind != kindRenewInGroups {
+		return ""
+	}
+	groups := r.text()
+	if groups == "" {
+		r.fail(errors.New("empty list of groups"))
+	}
+	return semaphore.GroupPatterns(groups)
 }
 
 // skipRequest decodes and discards a request.
@@ -49,10 +73,10 @@ func (r *reader) skipRequest() {
 	switch kind := r.byte(); kind {
 	case kindAcquire:
 		r.acquire()
-	case kindRelease:
-		r.release()
-	case kindRenew:
-		r.renew()
+	case kindRelease, kindReleaseInGroups:
+		r.release(kind)
+	case kindRenew, kindRenewInGroups:
+		r.renew(kind)
 	default:
 		r.otherRequest(kind)
 	}
@@ -113,13 +137,14 @@ func appendRelease(dst []byte, req *semaphore.Release) []byte {
 	return binary.AppendVarint(dst, req.Cost.Value)
 }
 
-func (r *reader) release() semaphore.Release {
+func (r *reader) release(kind byte) semaphore.Release {
 	req := semaphore.Release{
-		Key:    r.text(),
-		Holder: r.text(),
-		Token:  r.svar(),
-		Owner:  r.text(),
-		Force:  r.bool(),
+		OnlyGroups: r.onlyGroups(kind),
+		Key:        r.text(),
+		Holder:     r.text(),
+		Token:      r.svar(),
+		Owner:      r.text(),
+		Force:      r.bool(),
 	}
 	if req.Force {
 		req.User = r.text()
@@ -135,8 +160,8 @@ func appendRenew(dst []byte, req *semaphore.Renew) []byte {
 	return binary.AppendVarint(dst, req.Token)
 }
 
-func (r *reader) renew() semaphore.Renew {
-	return semaphore.Renew{Key: r.text(), Holder: r.text(), Lease: r.duration(), Token: r.svar()}
+func (r *reader) renew(kind byte) semaphore.Renew {
+	return semaphore.Renew{OnlyGroups: r.onlyGroups(kind), Key: r.text(), Holder: r.text(), Lease: r.duration(), Token: r.svar()}
 }
 
 // wrapRequest stores a request in the field of a requestMessage that has its type.

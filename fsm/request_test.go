@@ -47,6 +47,11 @@ func everyRequest() []semaphore.Request {
 		semaphore.Groups{Key: "m", Cursor: 1, Count: 13, Group: "g", HasGroup: true},
 		semaphore.Pause{Key: "m", Duration: time.Second},
 		firstUse("t", &semaphore.Template{Capacity: semaphore.SomeInt(0), Settings: semaphore.Settings{Rate: semaphore.NewRate(6, time.Second, 7)}}),
+		semaphore.Release{Key: "m", Holder: "g", OnlyGroups: "g "},
+		semaphore.Renew{Key: "m", Holder: "g", OnlyGroups: "a* b "},
+		semaphore.Cancel{Key: "m", Holder: "g", OnlyGroups: " "},
+		semaphore.Check{Key: "m", Holder: "g", Token: 7, OnlyGroups: "g "},
+		semaphore.Position{Key: "m", Holder: "g", OnlyGroups: "g "},
 		Resume{acquire("h", 1, 0, time.Minute), semaphore.Ticket{Process: 1, Number: 2}},
 	}
 }
@@ -65,10 +70,10 @@ func decodeOne(data string) (semaphore.Request, error) {
 			acquire.Template = &template
 		}
 		q = acquire
-	case kindRelease:
-		q = r.release()
-	case kindRenew:
-		q = r.renew()
+	case kindRelease, kindReleaseInGroups:
+		q = r.release(kind)
+	case kindRenew, kindRenewInGroups:
+		q = r.renew(kind)
 	default:
 		q = r.otherRequest(kind)
 	}

@@ -1274,6 +1274,9 @@ func packSemaphoreCancel(b []byte, v *semaphore.Cancel) []byte {
 	if v.Owner != "" {
 		b = msgp.AppendString(m.key(b, "\xa5Owner"), v.Owner)
 	}
+	if v.OnlyGroups != "" {
+		b = msgp.AppendString(m.key(b, "\xaaOnlyGroups"), string(v.OnlyGroups))
+	}
 	return m.end(b)
 }
 
@@ -1286,6 +1289,8 @@ func unpackSemaphoreCancel(u *unpacker) (v semaphore.Cancel) {
 			v.Holder = u.string()
 		case "Owner":
 			v.Owner = u.string()
+		case "OnlyGroups":
+			v.OnlyGroups = semaphore.GroupPatterns(u.string())
 		default:
 			u.unknown(key)
 		}
@@ -1304,6 +1309,9 @@ func packSemaphoreCheck(b []byte, v *semaphore.Check) []byte {
 	if v.Token != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa5Token"), v.Token)
 	}
+	if v.OnlyGroups != "" {
+		b = msgp.AppendString(m.key(b, "\xaaOnlyGroups"), string(v.OnlyGroups))
+	}
 	return m.end(b)
 }
 
@@ -1316,6 +1324,8 @@ func unpackSemaphoreCheck(u *unpacker) (v semaphore.Check) {
 			v.Holder = u.string()
 		case "Token":
 			v.Token = u.int64()
+		case "OnlyGroups":
+			v.OnlyGroups = semaphore.GroupPatterns(u.string())
 		default:
 			u.unknown(key)
 		}
@@ -1331,6 +1341,9 @@ func packSemaphorePosition(b []byte, v *semaphore.Position) []byte {
 	if v.Holder != "" {
 		b = msgp.AppendString(m.key(b, "\xa6Holder"), v.Holder)
 	}
+	if v.OnlyGroups != "" {
+		b = msgp.AppendString(m.key(b, "\xaaOnlyGroups"), string(v.OnlyGroups))
+	}
 	return m.end(b)
 }
 
@@ -1341,6 +1354,8 @@ func unpackSemaphorePosition(u *unpacker) (v semaphore.Position) {
 			v.Key = u.string()
 		case "Holder":
 			v.Holder = u.string()
+		case "OnlyGroups":
+			v.OnlyGroups = semaphore.GroupPatterns(u.string())
 		default:
 			u.unknown(key)
 		}

@@ -14,7 +14,7 @@ import "fmt"
 //  2. Make a changed rule conditional on State.version, so that all nodes switch at the same entry.
 //  3. Keep a new request or option out of the log until State.Version has risen, because the other nodes cannot
 //     execute it. A node that has just started may see an outdated State.Version, so it must catch up with the
-//     leader before it rejects such a request.
+//     leader before it decides. cluster/version.go does both.
 const (
 	OldestVersion = 1
 	NewestVersion = 2
@@ -24,6 +24,8 @@ const (
 const (
 	// versionKeepsLeases: a lower MAXHOLD no longer cuts a lease that the holder was promised.
 	versionKeepsLeases = 2
+	// VersionOnlyGroups: a request may have the field OnlyGroups; see semaphore.GroupPatterns.
+	VersionOnlyGroups = 2
 )
 
 func checkVersion(version int) error {

@@ -86,6 +86,8 @@ type Release struct {
 	// Cost is what the holder really used, 0 or more. The budgets are charged or refunded the difference from
 	// Acquire.Cost. If it is unset, the estimate stands.
 	Cost OptionalInt
+
+	OnlyGroups GroupPatterns
 }
 
 // Renew sets the lease of a grant, counted from now. The grant ends no earlier than before, unless Lease asks for that, or
@@ -96,6 +98,8 @@ type Renew struct {
 	Holder string
 	Lease  time.Duration // 0: the length that was last requested, up to MAXLEASE; Persist: never expires
 	Token  int64         // 0 matches any fencing token
+
+	OnlyGroups GroupPatterns
 }
 
 // Cancel removes a holder's request from the wait queue. That request gets a nil reply. For an absent holder
@@ -104,12 +108,16 @@ type Cancel struct {
 	Key    string
 	Holder string
 	Owner  string // "" matches any owner
+
+	OnlyGroups GroupPatterns
 }
 
 // Position asks for a waiter's rank in the queue of its group, starting at 1. An unknown semaphore counts as an empty queue.
 type Position struct {
 	Key    string
 	Holder string
+
+	OnlyGroups GroupPatterns
 }
 
 // Check asks whether the grant with this fencing token is still held.
@@ -117,6 +125,8 @@ type Check struct {
 	Key    string
 	Holder string
 	Token  int64
+
+	OnlyGroups GroupPatterns
 }
 
 // Reconcile restores permits that were lost, which can happen in Redis mode.

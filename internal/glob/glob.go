@@ -119,6 +119,21 @@ func Prefix(pattern string) string {
 // Match reports whether the whole text matches.
 func (g *Glob) Match(text string) bool { return match(g, text) }
 
+// AllowsGroup reports whether a list of patterns allows a group. A pattern that is too long matches nothing.
+//
+// The state machine calls it, so a change to what a pattern matches needs a new version of package fsm.
+func AllowsGroup(patterns semaphore.GroupPatterns, group string) bool {
+	if patterns == "" {
+		return true
+	}
+	for pattern := range strings.SplitSeq(strings.TrimSuffix(string(patterns), " "), " ") {
+		if len(pattern) <= MaxPattern && Compile(pattern).Match(group) {
+			return true
+		}
+	}
+	return false
+}
+
 // MatchBytes is Match for bytes.
 func (g *Glob) MatchBytes(text []byte) bool { return match(g, text) }
 
