@@ -154,7 +154,12 @@ func (n *Node) entryVersion() int {
 
 // Do implements semaphore.Backend. The requests are applied atomically.
 func (n *Node) Do(requests []semaphore.Request) []semaphore.Reply {
-	call, ready := n.batcher.Add(requests)
+	fitted, err := n.fitToVersion(requests)
+	if err != nil {
+		return n.errorReplies(requests, err)
+	}
+
+	call, ready := n.batcher.Add(fitted)
 	if ready {
 		n.wake()
 	}

@@ -60,6 +60,7 @@ type stateMachine struct {
 // stateView is an immutable summary of the state after an entry.
 type stateView struct {
 	version      int
+	caughtUp     bool // the state has a session for this process, and so every entry from before the process started
 	clock        fsm.Time
 	nextDeadline fsm.Time // valid if hasDeadline is set
 	hasDeadline  bool
@@ -87,8 +88,10 @@ func (m *stateMachine) setState(state *fsm.State) {
 // publish makes the current state visible to other goroutines.
 func (m *stateMachine) publish() {
 	next, ok := m.state.NextDeadline()
+	_, hasSession := m.state.Session(m.process)
 	m.view.Store(&stateView{
 		version:      m.state.Version(),
+		caughtUp:     hasSession,
 		clock:        m.state.Now(),
 		nextDeadline: next,
 		hasDeadline:  ok,

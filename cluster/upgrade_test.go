@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -50,5 +52,50 @@ func TestEntryVersionNeverDecreases(t *testing.T) {
 		}
 		c.release()
 		<-replies
+	})
+}
+
+// An old node would exit at a request with OnlyGroups.
+func TestOnlyGroupsApplyOnceAllMembersAreUpgraded(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.peers.version = new(atomic.Int64)
+		c.peers.version.Store(fsm.VersionOnlyGroups - 1)
+		c.log = nil
+		c.restart()
+		c.elect()
+		c.capacity(1)
+		check := semaphore.Check{Key: "k", Holder: "a", Token: c.grant("a").Token, OnlyGroups: "acme "}
+
+		if got := c.do(check); got != semaphore.Number(1) {
+			t.Errorf("with an old member: got %v, want 1", got)
+		}
+
+		c.peers.version.Store(fsm.VersionOnlyGroups)
+		time.Sleep(2 * activeTickInterval)
+		if got := c.do(check); got != semaphore.Number(0) {
+			t.Errorf("after the upgrade: got %v, want 0", got)
+		}
+	})
+}
+
+func TestOnlyGroupsApplyBeforeANodeHasCaughtUp(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+		c.grant("a")
+		log := c.log
+		c.log = nil
+		c.restart()
+		release := semaphore.Release{Key: "k", Holder: "a", OnlyGroups: "acme "}
+
+		wantCode(t, "without a leader", (<-c.send(release))[0].Err, semaphore.CodeDown)
+
+		replies := c.send(release)
+		for _, e := range log {
+			c.node.stateMachine.Apply(&raft.Log{Data: e.data, Term: e.term})
+		}
+		c.elect()
+		if got := (<-replies)[0]; got.Value != semaphore.Number(0) {
+			t.Errorf("got %+v, want 0", got)
+		}
 	})
 }
