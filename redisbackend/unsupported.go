@@ -4,12 +4,19 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 
+var errOnlyNamedGroups = semaphore.Errorf("NOPERM", "this user may use only certain groups, but holders have no group in Redis mode")
+
 // checkSupported rejects requests that use groups, which only cluster mode implements. Options that are switched off pass.
 func checkSupported(request semaphore.Request) error {
+	if !glob.AllowsGroup(semaphore.OnlyGroups(request), "") {
+		return errOnlyNamedGroups
+	}
+
 	switch r := request.(type) {
 	case semaphore.Acquire:
 		if r.Group != "" {

@@ -38,3 +38,19 @@ func TestGroupsAreRejectedAndChangeNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestUserOfNamedGroupsCannotRelease(t *testing.T) {
+	e := open(t, redisd.Run(t).URL())
+	one(e, semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: time.Hour, Create: true, Capacity: 1})
+
+	replies := e.Do([]semaphore.Request{
+		semaphore.Release{Key: "k", Holder: "h", OnlyGroups: "acme "},
+		semaphore.Release{Key: "k", Holder: "h", OnlyGroups: "acme * "},
+	})
+	if got := fmt.Sprint(replies[0].Err); !strings.HasPrefix(got, "NOPERM") {
+		t.Errorf("got %s, want NOPERM", got)
+	}
+	if replies[1].Value != semaphore.Number(1) {
+		t.Errorf("got %+v for a user of all groups, want 1", replies[1])
+	}
+}
