@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/semserver/semserver/internal/glob"
+	"github.com/semserver/semserver/semaphore"
 )
 
 var errSyntax = errors.New("syntax error")
@@ -115,7 +116,7 @@ func (u *User) allowPattern(rule string) error {
 	case "%W":
 		return u.allowKeys(pattern, Write)
 	case "%G":
-		u.groups = append(u.groups, glob.Compile(pattern))
+		u.groups += semaphore.GroupPatterns(pattern + " ") // a rule contains no space
 		return nil
 	}
 	return errSyntax

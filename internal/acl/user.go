@@ -3,9 +3,9 @@ package acl
 import (
 	"crypto/sha256"
 	"crypto/subtle"
-	"slices"
 
 	"github.com/semserver/semserver/internal/glob"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // PasswordHash is the SHA-256 hash of a password.
@@ -35,7 +35,7 @@ type User struct {
 	commands    map[string]bool // whether a permission is allowed, by Permission.Name
 	allKeys     bool
 	keys        []keyRule
-	groups      []*glob.Glob // the groups that the user may name; if empty, all groups
+	groups      semaphore.GroupPatterns
 }
 
 type keyRule struct {
@@ -79,12 +79,15 @@ func (u *User) CanAccessAllKeys(access Access) bool {
 }
 
 // HasGroupRules reports whether the user is restricted to certain groups.
-func (u *User) HasGroupRules() bool { return len(u.groups) > 0 }
+func (u *User) HasGroupRules() bool { return u.groups != "" }
+
+// Groups returns the groups that the user may use.
+func (u *User) Groups() semaphore.GroupPatterns { return u.groups }
 
 // CanNameGroup reports whether the user may acquire permits for a group, pause it, or override its settings. A user
 // without group rules may name any group.
 func (u *User) CanNameGroup(group string) bool {
-	return !u.HasGroupRules() || slices.ContainsFunc(u.groups, func(g *glob.Glob) bool { return g.Match(group) })
+	return glob.AllowsGroup(u.groups, group)
 }
 
 // accepts checks a password. Its running time depends only on the number of passwords.
