@@ -9,6 +9,7 @@ import (
 var (
 	errNoKeyPermission = semaphore.Errorf("NOPERM", "this user has no permissions to access one of the keys used as arguments")
 	errGroupRequired   = semaphore.Errorf("NOPERM", "this user must name a GROUP")
+	errNeedsAllGroups  = semaphore.Errorf("NOPERM", "FORCE ends the permits of all groups, but the user may use only some")
 	errNeedsAllKeys    = semaphore.Errorf("NOPERM", "this command concerns all semaphores, but the user may access only some; add ~*")
 )
 
@@ -42,6 +43,9 @@ func AuthorizeCall(user *acl.User, call *Call) error {
 		acquire.Capacity = 0
 		call.Request = acquire
 	}
+	if user.HasGroupRules() {
+		call.Request = semaphore.WithOnlyGroups(call.Request, user.Groups())
+	}
 	return authorizeGroup(user, call.Request)
 }
 
@@ -68,6 +72,11 @@ func authorizeGroup(user *acl.User, request semaphore.Request) error {
 			return errGroupRequired
 		}
 		group = r.Group
+	case semaphore.Delete:
+		if r.Force && user.HasGroupRules() {
+			return errNeedsAllGroups
+		}
+		return nil
 	default:
 		return nil
 	}

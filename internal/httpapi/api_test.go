@@ -460,6 +460,21 @@ func TestOwnerKeepsAnotherProcessOut(t *testing.T) {
 	f.send("POST "+sem+`/release {"holder":"h","owner":"p1"}`).want(200, `"released":true`)
 }
 
+func TestHoldersOfOtherGroupsAreOutOfReach(t *testing.T) {
+	f := newFixture(t, "user default on nopass ~* +@all\nuser acme on >secret ~* %G~acme +@all\n")
+	acme := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("acme:secret"))
+	f.send("POST " + sem + `/acquire {"holder":"h","group":"globex"}`).want(200)
+	poll := f.send("POST " + sem + `/acquire {"holder":"w","group":"globex","wait_ms":60000}`)
+	f.awaitUsage(1, 1)
+
+	f.send("POST "+sem+`/renew {"holder":"h"}`, acme).want(410)
+	f.send("POST "+sem+`/release {"holder":"h"}`, acme).want(200, `"released":false`)
+	f.send("POST "+sem+`/cancel {"holder":"w"}`, acme).want(200, `"canceled":false`)
+
+	f.send("POST "+sem+`/release {"holder":"h"}`).want(200, `"released":true`)
+	poll.want(200)
+}
+
 func TestNoPermitTellsWhenThePauseEnds(t *testing.T) {
 	f := newFixture(t, "")
 	f.Do([]semaphore.Request{semaphore.Pause{Key: "s", Duration: time.Hour}})

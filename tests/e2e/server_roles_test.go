@@ -94,3 +94,40 @@ func TestServerGivesPrintedUsersOnlyTheirRoles(t *testing.T) {
 		}
 	}
 }
+
+func TestRolesCannotReachHoldersOfOtherGroups(t *testing.T) {
+	t.Parallel()
+	users := filepath.Join(t.TempDir(), "users.acl")
+	writeFile(t, users, "user default on nopass ~* +@all\nuser acme on >secret ~* %G~acme %G~acme:* +@all\n")
+	server := testserver.Start(t, "--acl-file", users)
+	admin := server.Dial()
+	acme := server.Dial()
+	acme.Want("OK", "AUTH", "acme", "secret")
+
+	admin.Want("OK", "SEM.CREATE", "k", 3, "LEASE", 600_000)
+	other := admin.Acquire("k", "HOLDER", "other", "GROUP", "globex")
+	admin.Acquire("k", "HOLDER", "plain")
+	own := acme.Acquire("k", "HOLDER", "own", "GROUP", "acme:batch")
+	server.Dial().MustSend("SEM.ACQUIRE", "k", "HOLDER", "waiter", "GROUP", "globex", "WAIT", 60_000)
+	admin.AwaitWaiters("k", 1)
+
+	acme.Want(0, "SEM.RELEASE", "k", "other")
+	acme.Want(0, "SEM.RELEASE", "k", "other", "TOKEN", other.Token, "FORCE")
+	acme.Want(0, "SEM.RELEASE", "k", "plain")
+	acme.Want(0, "SEM.RENEW", "k", "other", "LEASE", 1)
+	acme.Want(0, "SEM.CHECK", "k", "other", other.Token)
+	acme.Want(0, "SEM.CANCEL", "k", "waiter")
+	acme.Want(0, "SEM.POSITION", "k", "waiter")
+	for _, holder := range []string{"other", "waiter"} {
+		acme.MustSend("SEM.ACQUIRE", "k", "HOLDER", holder, "GROUP", "acme", "FRESH", "WAIT", 60_000)
+		acme.WantError("CONFLICT")
+	}
+	acme.MustSend("SEM.DELETE", "k", "FORCE")
+	acme.WantError("NOPERM")
+	admin.Want(1, "SEM.CHECK", "k", "other", other.Token)
+	admin.Want(1, "SEM.POSITION", "k", "waiter")
+
+	acme.Want(1, "SEM.CHECK", "k", "own", own.Token)
+	acme.Want(600_000, "SEM.RENEW", "k", "own")
+	acme.Want(1, "SEM.RELEASE", "k", "own")
+}
