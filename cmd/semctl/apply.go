@@ -32,7 +32,8 @@ func newApplyCommand(a *app) *cobra.Command {
 		Use:   "apply -f FILE [flags]",
 		Short: "Make semaphores match a YAML file",
 		Long: `Create or change the semaphores that a file lists, and print the changes. The
-file has the form that semctl export writes. Holders keep their permits.
+file has the form that semctl export writes. Holders keep their permits, unless
+they are too old for a lower max-hold. apply names those.
 
 If the file lists a semaphore but omits one of its settings, that setting is
 switched off, except for min-token, which can only rise. Semaphores and groups
@@ -126,6 +127,7 @@ func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out 
 				return err
 			}
 		}
+		logEndedHolders(ctx, out, plan.HoldLimits(), true)
 		report.logSummary(plan, true)
 		return nil
 	}
@@ -137,6 +139,7 @@ func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out 
 		}
 	}
 
+	logEndedHolders(ctx, out, plan.HoldLimits(), false)
 	unknown, err := plan.Apply(ctx, report.print)
 	if err != nil {
 		return explainPartial(out, opts.inFile(err), report.created+report.updated, unknown, "apply the file again")

@@ -106,6 +106,7 @@ func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *print
 	if _, err := c.Resize(ctx, opts.name, opts.capacity, opts.settings); err != nil {
 		return err
 	}
+	logEndedHolders(ctx, out, settings.HoldLimitsOf(c, before, opts.settings), false)
 	if err := printSettings(ctx, c, out, opts.name); err != nil {
 		return err
 	}
@@ -138,6 +139,8 @@ func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server,
 	if err := plan.Validate(ctx); err != nil {
 		return fmt.Errorf("%w; nothing was changed", err)
 	}
+
+	logEndedHolders(ctx, out, plan.HoldLimits(), opts.dryRun)
 
 	report := &resizeReport{out: out}
 	if opts.dryRun {

@@ -8,5 +8,6 @@
 //	plan.go     turns the differences into commands, has the server validate them all, and then sends them
 //	resize.go   plans and sends one change for all semaphores that match a pattern
 //	idle.go     decides which of those keep their idle time
+//	maxhold.go  finds the holders that a lower max-hold will end
 //	convert.go  converts between the types of packages client and semaphore
 package settings
