@@ -99,7 +99,8 @@ func Open(cfg Config) (*Engine, error) {
 func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 	replies := make([]semaphore.Reply, len(requests))
 	began := time.Now()
-	first := 0 // index of the first request that has not been executed
+	waitUntil := began.Add(e.env.Hold) // for all Reconciles together, which hold up the rest of the pipeline
+	first := 0                         // index of the first request that has not been executed
 	for i, request := range requests {
 		switch request := request.(type) {
 		case semaphore.Scan:
@@ -107,7 +108,7 @@ func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 			replies[i] = e.registry.scan(e.halted, request, began, e.env.Hold)
 		case semaphore.Reconcile:
 			e.workers.do(requests[first:i], replies[first:i], began)
-			replies[i] = e.replenisher.reconcile(e.halted, request, began)
+			replies[i] = e.replenisher.reconcile(e.halted, request, began, waitUntil)
 			began = time.Now() // its wait must not use up the Hold of the following requests
 		default:
 			continue

@@ -88,7 +88,7 @@ func (r *replenisher) replenishAll(ctx context.Context, tx *redis.Tx, name strin
 		Number:   r.env.sequence.Add(1),
 		Deadline: math.MaxInt64,
 		Admitted: true, // each watcher makes one call per grace period at most
-		Ops:      []*script.Op{{Request: script.Replenish{Key: name}}},
+		Ops:      []*script.Op{{Request: script.Replenish{Key: name, All: true}}},
 	}
 	watermark, err := r.env.watermark(r.env.layout.Permits(name))
 	if err != nil {

@@ -47,9 +47,11 @@ func (s *shortfall) add(missing []int64) {
 	s.windows++
 }
 
+func (s *shortfall) isSteady() bool { return 2*s.lowestReadings >= s.readings }
+
 // lost returns how many permits have been stuck for lostAfterWindows.
 func (s *shortfall) lost() int64 {
-	if 2*s.lowestReadings < s.readings {
+	if !s.isSteady() {
 		return 0
 	}
 	count, _ := slices.BinarySearch(s.since, s.windows-lostAfterWindows+1)
@@ -57,7 +59,7 @@ func (s *shortfall) lost() int64 {
 }
 
 // observe restores the permits that a busy semaphore has lost, and returns their number. It returns errInUse as soon as
-// none is missing, or after a few minutes without a verdict.
+// none is missing, or if the readings allow no verdict.
 func (r *replenisher) observe(ctx context.Context, name string) (int64, error) {
 	var s shortfall
 	for s.windows < maxWindows {
@@ -66,6 +68,9 @@ func (r *replenisher) observe(ctx context.Context, name string) (int64, error) {
 			return 0, err
 		}
 		s.add(missing)
+		if s.windows >= graceSteps && !s.isSteady() {
+			break // make room for another semaphore
+		}
 
 		// Other servers observe too. If one was quicker, that shows in this window, or it makes the request fail.
 		if lost := s.lost(); lost > 0 {

@@ -42,7 +42,8 @@ type replenisher struct {
 	mu       sync.Mutex
 	watches  map[string]*watch    // those in shortfalls or in progress
 	observed map[string]bool      // the semaphores that have an observer
-	busyAt   map[string]time.Time // when a missing permit has last turned out to be in use
+	busyAt   map[string]time.Time // when raw clients were last seen to have the last free permit, or a missing one
+	prunedAt time.Time            // when busyAt last lost its old entries
 }
 
 // A watch is one grace period of a semaphore.
@@ -64,8 +65,8 @@ func newReplenisher(env *env, client redis.UniversalClient, workers *workers) *r
 	}
 }
 
-// reconcile answers SEM.RECONCILE. If permits are missing, it waits for a watch, but at most for Hold.
-func (r *replenisher) reconcile(ctx context.Context, request semaphore.Reconcile, began time.Time) semaphore.Reply {
+// reconcile answers SEM.RECONCILE. If permits are missing, it waits for a watch, but not beyond deadline.
+func (r *replenisher) reconcile(ctx context.Context, request semaphore.Reconcile, began, deadline time.Time) semaphore.Reply {
 	replies := make([]semaphore.Reply, 2)
 	r.workers.do([]semaphore.Request{request, script.Maintain{Key: request.Key}}, replies, began)
 	expired, succeeded := replies[0].Value.(semaphore.Number)
@@ -74,7 +75,7 @@ func (r *replenisher) reconcile(ctx context.Context, request semaphore.Reconcile
 		return replies[0]
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, r.env.Hold)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	w := r.report(request.Key)
 	select {
@@ -174,7 +175,8 @@ func (r *replenisher) conclude(ctx context.Context, name string, restored int64,
 func (r *replenisher) markBusy(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, isKnown := r.busyAt[name]; !isKnown {
+	if time.Since(r.prunedAt) > r.env.ReconcileEvery {
+		r.prunedAt = time.Now()
 		maps.DeleteFunc(r.busyAt, func(_ string, at time.Time) bool { return !r.isRecent(at) })
 	}
 	r.busyAt[name] = time.Now()

@@ -211,6 +211,17 @@ func TestQuietListOfABusySemaphoreProvesALossOnlyBesideAFreePermit(t *testing.T)
 	}
 }
 
+func TestRawHoldersOfAllPermitsMakeASemaphoreBusy(t *testing.T) {
+	t.Parallel()
+	s := newLeak(t)
+	s.zrem("raw")
+	s.redis.MustDo(t, "ZADD", "sem:k:holders", time.Now().Add(time.Hour).Unix(), "in seconds")
+	r := s.engine.replenisher
+	if _, err := newReconciler(r, r.client).probe(t.Context(), []string{"k"}); err != nil || r.busyAt["k"].IsZero() {
+		t.Errorf("got the busy semaphores %v and the error %v, want k", r.busyAt, err)
+	}
+}
+
 func TestShortfallTellsLostPermitsFromSlowClients(t *testing.T) {
 	const windowsPerPause = 100 // 30 s
 	during := func(first, window int) int64 {

@@ -314,7 +314,7 @@ func (s *Session) appendRequest(b []byte, op *Op) []byte {
 	case semaphore.Reconcile:
 		return appendMap(b, fields{{"op", "reconcile"}, {"adopt", r.Adopt}, {"capacity", r.Capacity}, {"lost", 0}, {"if_reconciled", -1}})
 	case Replenish:
-		if r.Lost == 0 {
+		if r.All {
 			r = Replenish{Lost: MaxCapacity, IfReconciled: -1}
 		}
 		return appendMap(b, fields{{"op", "reconcile"}, {"lost", r.Lost}, {"if_reconciled", r.IfReconciled}})

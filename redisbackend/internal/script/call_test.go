@@ -119,7 +119,7 @@ func TestEachExpiredPermitIsReportedOnce(t *testing.T) {
 		a.complete(numbered(holders, acquire)...)
 		a.advance(time.Minute)
 		var reported int64
-		for len(a.do(Replenish{})) == 0 {
+		for len(a.do(Replenish{All: true})) == 0 {
 			reported += a.reply.Reclaimed
 		}
 		a.equal(reported+a.reply.Reclaimed+int64(a.reply.Results[0].Value.(semaphore.Number)), int64(holders))
@@ -128,7 +128,7 @@ func TestEachExpiredPermitIsReportedOnce(t *testing.T) {
 		a.advance(time.Minute)
 		a.do(Maintain{})
 		a.equal(a.reply.Reclaimed, int64(1))
-		a.want("0", Replenish{})
+		a.want("0", Replenish{All: true})
 	}
 }
 

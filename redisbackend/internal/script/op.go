@@ -48,9 +48,11 @@ func (m Maintain) Semaphore() string { return m.Key }
 // a raw client that is between BRPOP and ZADD. The result is that of a Reconcile.
 type Replenish struct {
 	Key string
-	// Lost is how many permits to restore at most, or 0 for all.
+	// All restores every missing permit. The other fields then have no effect.
+	All bool
+	// Lost is how many permits to restore at most.
 	Lost int64
-	// IfReconciled is a recent Reading.Reconciled. If Lost is set, and permits were restored since then, none is.
+	// IfReconciled is a recent Reading.Reconciled. If permits were restored since then, none is.
 	IfReconciled int64
 }
 

@@ -14,12 +14,18 @@ func (c Caller) ReadPermits(name string) (function string, keys []string) {
 	return c.Library.Name + "_read_permits", c.Layout.keys(name, c.ID)
 }
 
-// Probe holds the results of three plain reads of a semaphore. They cost Redis a fraction of a function call.
+// Probe holds the results of a few plain reads of a semaphore. They cost Redis a fraction of a function call.
 type Probe struct {
 	State State
 	Free  int64 // the length of the List of permits
 	Live  int64 // the number of holders whose score has not passed
 }
+
+// MaxSeconds is Record.MAX_SECONDS of record.lua. A raw holder's score below it is in seconds.
+const MaxSeconds = 1e11
+
+// HasRawHolders reports whether raw clients hold permits.
+func (p Probe) HasRawHolders() bool { return p.State.Exists() && p.Live > p.State.dense(grantedOffset) }
 
 // NeedsMaintenance reports whether something is due at the given time on Redis's clock, or the permits do not add
 // up to the capacity.
@@ -42,8 +48,7 @@ func (p Probe) NeedsMaintenance(now time.Time) bool {
 	if p.Free != max(0, capacity-p.Live) {
 		return true
 	}
-	hasRawSurplus := p.Live > capacity && p.Live > p.State.dense(grantedOffset)
-	if hasRawSurplus {
+	if p.Live > capacity && p.HasRawHolders() {
 		return true
 	}
 	if queueDueAt > 0 && now.UnixMilli() > queueDueAt {

@@ -112,7 +112,7 @@ func TestReservedPermitsServeTheQueueOrReturn(t *testing.T) {
 	a.rawAcquire("raw", "inf")
 	a.want("Queued", semaphore.Acquire{Holder: "x", Permits: 2, Wait: time.Hour})
 	a.raw("LMOVE", "k:permits", "k:reserved", "RIGHT", "LEFT")
-	a.want("0", Replenish{})
+	a.want("0", Replenish{All: true})
 	a.wantPermits(0, 1)
 	a.rawRelease("raw")
 	a.want("!x@0 1", release("x"))
@@ -139,7 +139,7 @@ func TestWaiterTakesAReservedPermitBeforeOneInTheList(t *testing.T) {
 func TestOnlyReplenishRestoresAMissingPermit(t *testing.T) {
 	a, _ := setup(t, 1)
 	a.raw("RPOP", "k:permits")
-	a.want("nil {3 0 2} 1 1 0", acquire("x"), semaphore.Resize{Capacity: semaphore.SomeInt(3)}, Maintain{}, Replenish{}, Maintain{})
+	a.want("nil {3 0 2} 1 1 0", acquire("x"), semaphore.Resize{Capacity: semaphore.SomeInt(3)}, Maintain{}, Replenish{All: true}, Maintain{})
 	a.wantPermits(3, 0)
 	a.equal(a.info().Counters.Reconciled, int64(1))
 
@@ -187,7 +187,7 @@ func TestDeletedListOrRegistryIsRestored(t *testing.T) {
 			a.want("1", release("x"))
 			a.raw("DEL", key)
 			a.advance(time.Second)
-			a.do(Replenish{})
+			a.do(Replenish{All: true})
 			a.want("1 z@0 nil", semaphore.Check{Holder: "y", Token: g.Token}, acquire("z"), acquire("full"))
 			a.advance(time.Minute)
 			a.want("0", Maintain{})
@@ -239,7 +239,7 @@ func TestStaleRecordDoesNotHideARawHolder(t *testing.T) {
 func TestReconcileAdoptsAListAndRestoresItsMissingPermit(t *testing.T) {
 	a := newFixture(t).server("a")
 	a.raw("RPUSH", "k:permits", "p", "p")
-	a.want("NOSEM 0 1", semaphore.Reconcile{}, semaphore.Reconcile{Adopt: true, Capacity: 3}, Replenish{})
+	a.want("NOSEM 0 1", semaphore.Reconcile{}, semaphore.Reconcile{Adopt: true, Capacity: 3}, Replenish{All: true})
 	a.wantPermits(3, 0)
 }
 

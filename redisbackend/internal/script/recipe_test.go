@@ -70,7 +70,7 @@ func (f *fleet) run(cleanUp func(*fleet)) {
 		default:
 			f.execute(Maintain{})
 			if f.popped == 0 { // the real reconciler also waits until no raw client is between BRPOP and ZADD
-				f.execute(Replenish{})
+				f.execute(Replenish{All: true})
 			}
 		}
 
@@ -80,7 +80,7 @@ func (f *fleet) run(cleanUp func(*fleet)) {
 	}
 
 	f.advance(time.Minute)
-	f.execute(Replenish{})
+	f.execute(Replenish{All: true})
 	f.execute(Maintain{}) // raw holders can hide stale records until they have expired
 	f.wantPermits(f.capacity, 0)
 	f.equal(f.raw("EXISTS", "k:grants", "k:slots", "k:leases"), int64(0))

@@ -64,7 +64,7 @@ func TestRecoveryWaitsForTheLongestOfManyLeases(t *testing.T) {
 	a.complete(numbered(holders-1, acquire)...)
 	a.do(semaphore.Acquire{Holder: "long", Permits: 1, Lease: time.Hour})
 	a.raw("DEL", "k:holders")
-	info := a.complete(semaphore.Inspect{}, Replenish{})[0].Value.(*semaphore.Info)
+	info := a.complete(semaphore.Inspect{}, Replenish{All: true})[0].Value.(*semaphore.Info)
 	a.equal([]any{info.Recovery, info.InUse}, []any{time.Hour, int64(holders)})
 }
 
@@ -74,7 +74,7 @@ func TestSemaphoreWithLostHoldersIsNotIdle(t *testing.T) {
 	a.raw("DEL", "k:holders")
 	a.advance(48 * time.Hour) // the last millisecond of the lease
 	a.want("nil", withCapacity("y", 1))
-	a.want("0 nil", Replenish{}, withCapacity("y", 1))
+	a.want("0 nil", Replenish{All: true}, withCapacity("y", 1))
 }
 
 // setupAllKeys returns a semaphore that has a holder with a quarantine, a gap in its slots, two capacities and a waiter.
@@ -119,7 +119,7 @@ func TestLostHoldersAreNoticedAfterAShrink(t *testing.T) {
 		a.do(semaphore.Resize{Capacity: semaphore.SomeInt(capacity)})
 		a.raw("DEL", "k:holders")
 
-		a.want("0 nil", Replenish{}, acquire("sixth"))
+		a.want("0 nil", Replenish{All: true}, acquire("sixth"))
 		a.equal(a.reply.Recovery, 30*time.Second)
 		a.wantPermits(0, 5)
 
@@ -145,7 +145,7 @@ func TestRawClientsStartNoRecovery(t *testing.T) {
 	a, _ := setup(t, 2)
 	a.want("x@0", acquire("x"))
 	a.raw("RPOP", "k:permits")
-	a.want("30000 1", semaphore.Renew{Holder: "x"}, Replenish{})
+	a.want("30000 1", semaphore.Renew{Holder: "x"}, Replenish{All: true})
 
 	// Until the ZADD, the keys are the same as after a DEL of the holders.
 	a.rawRelease("x")
@@ -216,7 +216,7 @@ func TestExpiredGrantsDoNotHideLostHolders(t *testing.T) {
 	a := setupOneLongLease(t)
 	a.raw("DEL", "k:holders")
 	a.advance(time.Minute)
-	a.complete(Replenish{})
+	a.complete(Replenish{All: true})
 	a.equal(a.info().Recovery, 59*time.Minute)
 }
 
@@ -245,10 +245,10 @@ func TestRecoveryDoesNotRefillTheList(t *testing.T) {
 	a.want("x@0", acquire("x"))
 	a.rawAcquire("raw", a.now.Add(time.Second).UnixMilli())
 	a.raw("DEL", "k:holders")
-	a.want("0", Replenish{})
+	a.want("0", Replenish{All: true})
 
 	a.advance(time.Minute)
-	a.want("2", Replenish{})
+	a.want("2", Replenish{All: true})
 }
 
 func TestLossDuringARecoveryDoesNotEndIt(t *testing.T) {
@@ -256,7 +256,7 @@ func TestLossDuringARecoveryDoesNotEndIt(t *testing.T) {
 	a.want("x@0", withCapacity("x", 2))
 	for _, key := range []string{"k:holders", "k:holders", "k:meta", "k:grants", "k:meta"} {
 		a.raw("DEL", key)
-		results := a.do(withCapacity("y", 2), Replenish{}, semaphore.Inspect{})
+		results := a.do(withCapacity("y", 2), Replenish{All: true}, semaphore.Inspect{})
 		a.equal([]any{results[0].Value, results[1].Value}, []any{nil, semaphore.Number(0)})
 		a.equal(results[2].Value.(*semaphore.Info).Recovery, 30*time.Second)
 	}
@@ -317,7 +317,7 @@ func TestLossOfExpiredGrantsDelaysNobody(t *testing.T) {
 		a.raw("DEL", key)
 		a.advance(time.Minute)
 		if key == "k:holders" {
-			a.want("1", Replenish{}) // a reaper and a raw client that has just popped leave the same keys
+			a.want("1", Replenish{All: true}) // a reaper and a raw client that has just popped leave the same keys
 		}
 		a.want("y@0", withCapacity("y", 1))
 	}
@@ -401,7 +401,7 @@ func (l *load) loseKeys(first, second string) {
 		l.complete(semaphore.Cancel{Holder: fmt.Sprint(holder)})
 	}
 	l.advance(time.Minute)
-	l.complete(Replenish{})
+	l.complete(Replenish{All: true})
 	all := withCapacity("all", l.capacity)
 	all.Permits = l.capacity
 	l.want("all@0", all)
@@ -418,7 +418,7 @@ func (l *load) run(steps int) {
 		running, isRunning := l.jobs[holder]
 		switch n := l.random.IntN(10); {
 		case n == 0:
-			l.execute(Maintain{}, Replenish{})
+			l.execute(Maintain{}, Replenish{All: true})
 		case n == 1 && l.operator:
 			l.execute() // these grants precede the resize
 			l.capacity = 2 + l.random.Int64N(loadCapacity-1)

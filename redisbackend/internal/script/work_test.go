@@ -109,7 +109,7 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 	}
 	loseHolders := func(a, b *server) {
 		a.raw("UNLINK", "k:holders")
-		a.complete(Replenish{})
+		a.complete(Replenish{All: true})
 		info := a.info()
 		a.equal([]any{info.Recovery, info.InUse}, []any{30 * time.Second, info.Capacity})
 		expire(a, b)
@@ -118,7 +118,7 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 	loseExpiredHolders := func(a, _ *server) {
 		a.raw("UNLINK", "k:holders")
 		a.advance(time.Minute)
-		a.complete(Replenish{})
+		a.complete(Replenish{All: true})
 		a.wantPermits(a.info().Capacity, 0)
 	}
 	flushAndRestore := func(a, _ *server) {
@@ -148,7 +148,7 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		{"raw release of a large grant", takeAllInLargeGrants, rawReleaseAndAcquire},
 		{"raw release of the last large grant in a page", takeAllInOnePage, func(a, _ *server) {
 			a.rawRelease(fmt.Sprint(5*many/MaxPermits - 1))
-			a.complete(Replenish{})
+			a.complete(Replenish{All: true})
 			a.wantPermits(MaxPermits, 5*many-MaxPermits)
 		}},
 		{"lost grants", takeAll, loseGrants},
@@ -175,7 +175,7 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 			for i := range 5 * many / MaxPermits {
 				a.rawRelease(fmt.Sprint(i))
 			}
-			a.complete(semaphore.Inspect{}, semaphore.Holders{Count: semaphore.MaxCount}, Replenish{})
+			a.complete(semaphore.Inspect{}, semaphore.Holders{Count: semaphore.MaxCount}, Replenish{All: true})
 			a.wantPermits(5*many, 0)
 		}},
 		{"largest capacity", func(_, _ *server) {}, func(a, _ *server) {
@@ -279,7 +279,7 @@ func TestLargeRequestWaitsForAdmission(t *testing.T) {
 	wantDeferred(semaphore.Resize{Capacity: semaphore.SomeInt(MaxCapacity)})
 	wantDeferred(semaphore.Delete{Force: true})
 	a.raw("DEL", "k:permits")
-	wantDeferred(Replenish{})
+	wantDeferred(Replenish{All: true})
 	a.advance(time.Minute)
 	wantDeferred(semaphore.Inspect{})
 	a.raw("FLUSHALL")
