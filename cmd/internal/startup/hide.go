@@ -1,10 +1,13 @@
 package startup
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 var (
-	// urlUserinfo matches up to the last @ of a word, because a password may contain an @ or a / that nobody has encoded.
-	urlUserinfo = regexp.MustCompile(`://\S*@`)
+	// In urlWithLogin, the login ends at the last @, because a password may contain an @ or a / that nobody has encoded.
+	urlWithLogin = regexp.MustCompile(`://\S*@[^\s"]*`)
 	// secretParameter matches to the end of the word, because a password may contain an & too.
 	secretParameter = regexp.MustCompile(`(?i)(password=|[?&][\w.-]*(?:pass|pwd|secret|token|key|sig|auth)[\w.-]*=)[^\s"]+`)
 	// pemText matches from the first PEM block to the last, or PEM in base64, as a Kubernetes Secret has it.
@@ -17,7 +20,13 @@ var (
 func HidePasswords(message string) string {
 	message = pemText.ReplaceAllString(message, "xxxxx")
 
-	// Parameters come first, because an @ in one would pass for the end of a login.
-	message = secretParameter.ReplaceAllString(message, "${1}xxxxx")
-	return urlUserinfo.ReplaceAllString(message, "://xxxxx@")
+	message = urlWithLogin.ReplaceAllStringFunc(message, func(url string) string {
+		// An @ after a parameter may be part of its value, or end a password that looks like a parameter.
+		at := strings.LastIndex(url, "@")
+		if secretParameter.MatchString(url[:at+1]) {
+			return "://xxxxx"
+		}
+		return "://xxxxx" + url[at:]
+	})
+	return secretParameter.ReplaceAllString(message, "${1}xxxxx")
 }

@@ -9,7 +9,9 @@ func TestHidePasswords(t *testing.T) {
 	const key = "-----BEGIN PRIVATE KEY-----\nMIGH\n-----END PRIVATE KEY-----"
 	for message, want := range map[string]string{
 		`"redis://u:a@b/c@h" is invalid`:        `"redis://xxxxx@h" is invalid`,
-		`"redis://h?db=1&password=a@b&c" fails`: `"redis://h?db=1&password=xxxxx" fails`,
+		`"redis://h?db=1&password=a@b&c" fails`: `"redis://xxxxx" fails`,
+		"redis://:secret&key=x@h":               "redis://xxxxx",
+		"redis://h?db=1&password=a&b":           "redis://h?db=1&password=xxxxx",
 		"https://u:p@h/?X-Api-Key=a":            "https://xxxxx@h/?X-Api-Key=xxxxx",
 		"h:6379,password=a":                     "h:6379,password=xxxxx",
 		"open " + key + ": no such file":        "open xxxxx: no such file",
