@@ -138,6 +138,7 @@ func TestWrongNameOfAVariableStopsTheStart(t *testing.T) {
 		mustLoad(t, c.args, name+"=hunter2")
 		mustLoad(t, "", name+"=")
 	}
+	wantError(t, "SEMSERVER_DATADIR is not a setting", "", "SEMSERVER_DATADIR=d", "SEMSERVER_DATA_DIR="+imageDataDir)
 	mustLoad(t, "", "SEMSERVER_DATADIR=d", "SEMSERVER_DATA_DIR=d", "SEMSERVER_PASS=p", "SEMSERVER_PASSWORD=p")
 }
 
