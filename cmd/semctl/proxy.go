@@ -38,8 +38,9 @@ WebSockets count for as long as they run. The upstream gets the fencing token
 and the slot in the headers Sem-Token and Sem-Slot. gRPC is not supported.
 
 If a caller disconnects after its request was forwarded, the permit stays held
-until the response begins or --caller-timeout ends, because most upstreams keep
-working. If yours stops working, as LLM servers do, use --on-hangup cancel.
+until the upstream answers or disconnects, because most upstreams keep working.
+The proxy gives up after 15 minutes, or --caller-timeout if that is longer. If
+your upstream stops working, as LLM servers do, use --on-hangup cancel.
 
 A request that cannot get a permit within --wait is answered with 429 and
 Retry-After. If semserver is unavailable, the answer is 503.
@@ -52,6 +53,10 @@ Callers that can set the headers named by --group-header, --priority-header and
 --cost-header can invent groups, and choose their own priority and cost.
 
 At SIGTERM, the proxy accepts no more requests, and lets the others finish.`
+
+// minHangUpTimeout is how long a request may outlive its caller. It is far above the time of a slow request, because giving up
+// can exceed the limit. Without any timeout, requests that hang in the upstream would take all permits for good.
+const minHangUpTimeout = 15 * time.Minute
 
 type proxyOptions struct {
 	config        proxy.Config // the fields that flags set directly; proxyConfig adds the others
@@ -158,7 +163,7 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 	defineChoice(cmd, &opts.onHangUp, "on-hangup",
 		"`action` if the caller of a forwarded request hangs up: keep the permit until the response begins, or cancel", "keep", "cancel")
 	define(flags, &config.CallerTimeout, "caller-timeout", "1m", durationAtLeast(100*time.Millisecond),
-		"`time` until the proxy drops a stalled caller, or cancels a request whose caller has hung up")
+		"`time` until the proxy drops a caller that has stopped sending or reading")
 	define(flags, &config.DrainTimeout, "drain-timeout", "25s", durationAtLeast(0),
 		"`time` for requests to finish after SIGTERM; waiting ones get half of it")
 }
@@ -231,6 +236,14 @@ func (opts *proxyOptions) keepsHost() bool {
 	return opts.hostHeader == "caller"
 }
 
+// hangUpTimeout returns how long a forwarded request may outlive its caller.
+func (opts *proxyOptions) hangUpTimeout() time.Duration {
+	if opts.onHangUp == "cancel" {
+		return 0
+	}
+	return max(minHangUpTimeout, opts.config.CallerTimeout)
+}
+
 // acquireOptions returns the options for one limit, before the headers of a request add theirs.
 func (opts *proxyOptions) acquireOptions(l run.Limit) []client.Option {
 	options := append(opts.request.options(), l.Options()...)
@@ -249,7 +262,7 @@ func (opts *proxyOptions) proxyConfig(c *client.Client, logger *slog.Logger) (pr
 	config.Client = c
 	config.Logger = logger
 	config.FailsOpen = opts.failsOpen()
-	config.CancelOnHangUp = opts.onHangUp == "cancel"
+	config.HangUpTimeout = opts.hangUpTimeout()
 	config.KeepHost = opts.keepsHost()
 	config.FileLimit = startup.FileLimit()
 

@@ -3,6 +3,7 @@ package main
 import (
 	"net/url"
 	"testing"
+	"time"
 )
 
 func TestReachesListener(t *testing.T) {
@@ -39,6 +40,24 @@ func TestHostIsKeptForPlainHTTPByDefault(t *testing.T) {
 		opts.config.Upstream = &url.URL{Scheme: test.scheme}
 		if got := opts.keepsHost(); got != test.want {
 			t.Errorf("%+v: got %t", test, got)
+		}
+	}
+}
+
+func TestRequestOutlivesItsCallerByAtLeast15Minutes(t *testing.T) {
+	for _, test := range []struct {
+		onHangUp      string
+		callerTimeout time.Duration
+		want          time.Duration
+	}{
+		{"keep", time.Minute, 15 * time.Minute},
+		{"keep", time.Hour, time.Hour},
+		{"cancel", time.Hour, 0},
+	} {
+		opts := proxyOptions{onHangUp: test.onHangUp}
+		opts.config.CallerTimeout = test.callerTimeout
+		if got := opts.hangUpTimeout(); got != test.want {
+			t.Errorf("%+v: got %v", test, got)
 		}
 	}
 }

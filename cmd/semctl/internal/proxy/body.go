@@ -67,7 +67,8 @@ func (b *callerBody) Read(p []byte) (int, error) {
 	n, err := b.read(p)
 
 	// An error ends the request, and so releases its permit. But an upstream that ignores the body is already at work. A caller
-	// could start any number of such requests, so this one goes on, as after a hang-up.
+	// could start any number of such requests, so this one goes on. It does not get the longer time of a hang-up, because
+	// the transport cannot report a closed connection while this read blocks.
 	if b.requestDone != nil && b.currentState() == bodyFailed {
 		select {
 		case <-b.requestDone:

@@ -58,6 +58,7 @@ func start(t *testing.T, upstream http.HandlerFunc, change ...func(*Config)) *fi
 		Limits:        []semhttp.Limit{{Name: "s"}},
 		KeepHost:      true,
 		CallerTimeout: time.Hour,
+		HangUpTimeout: time.Hour,
 	}
 	for _, change := range change {
 		change(&config)
@@ -495,7 +496,7 @@ func TestHangUpCanCancelTheUpstreamsRequest(t *testing.T) {
 		close(arrived)
 		<-r.Context().Done()
 		close(canceled)
-	}, func(c *Config) { c.CancelOnHangUp = true })
+	}, func(c *Config) { c.HangUpTimeout = 0 })
 	const size = 1 << 20
 	c := f.send("POST /", fmt.Sprint("Content-Length: ", size)).write(strings.Repeat("x", size))
 	<-arrived
@@ -505,6 +506,9 @@ func TestHangUpCanCancelTheUpstreamsRequest(t *testing.T) {
 	f.await("releases", 1)
 	<-canceled
 	f.awaitMetric("upstream_errors_total 0")
+	if f.log.Count("gave up") != 0 {
+		t.Errorf("the proxy warns of a normal event:\n%s", &f.log)
+	}
 }
 
 func TestRequestKeepsItsPermitAfterAHangUp(t *testing.T) {
@@ -528,8 +532,8 @@ func TestRequestKeepsItsPermitAfterAHangUp(t *testing.T) {
 
 	t.Run("until the response begins", func(t *testing.T) {
 		respond := make(chan struct{})
-		f := abandon(t, respond)
-		if _, err := f.client.Acquire(t.Context(), "s", client.Wait(300*time.Millisecond)); err == nil {
+		f := abandon(t, respond, func(c *Config) { c.CallerTimeout = time.Second })
+		if _, err := f.client.Acquire(t.Context(), "s", client.Wait(2*time.Second)); err == nil {
 			t.Fatal("the permit was released while the upstream worked")
 		}
 		close(respond)
@@ -537,8 +541,11 @@ func TestRequestKeepsItsPermitAfterAHangUp(t *testing.T) {
 		f.awaitMetric("upstream_errors_total 0")
 	})
 	t.Run("until the timeout", func(t *testing.T) {
-		f := abandon(t, nil, func(c *Config) { c.CallerTimeout = time.Second })
+		f := abandon(t, nil, func(c *Config) { c.HangUpTimeout = time.Second })
 		f.await("releases", 1)
+		if f.log.Count("gave up on a request") != 1 {
+			t.Errorf("the log does not tell:\n%s", &f.log)
+		}
 	})
 	t.Run("until the permit is lost", func(t *testing.T) {
 		f := abandon(t, nil, func(c *Config) { c.Limits[0].Options = []client.Option{client.Lease(3 * time.Second)} })
@@ -654,7 +661,9 @@ func TestPermitLostInAnOutageIsReleasedOnlyIfTheUpstreamStops(t *testing.T) {
 		}, func(c *Config) {
 			c.Client = connect(t, link.Addr)
 			c.Limits[0].Options = []client.Option{client.Lease(3 * time.Second)}
-			c.CancelOnHangUp = s.cancelOnHangUp
+			if s.cancelOnHangUp {
+				c.HangUpTimeout = 0
+			}
 			if s.neverConnects {
 				c.Upstream = stalledUpstream(t, arrived)
 			}
@@ -690,7 +699,7 @@ func TestPermitLostInAnOutageIsReleasedOnlyIfTheUpstreamStops(t *testing.T) {
 	t.Run("in a stream", func(t *testing.T) {
 		outage(t, scenario{streams: true}).await("releases", 1)
 	})
-	t.Run("with CancelOnHangUp", func(t *testing.T) {
+	t.Run("without a HangUpTimeout", func(t *testing.T) {
 		outage(t, scenario{cancelOnHangUp: true}).await("releases", 1)
 	})
 	t.Run("before the upstream is connected", func(t *testing.T) {
