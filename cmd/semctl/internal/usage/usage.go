@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// maxObjectBytes limits a usage object, and so the memory of a Scanner. Real ones have a few hundred bytes.
-	maxObjectBytes = 16 << 10
+	// maxObjectBytes limits a usage object, and so the memory of a Scanner. Real ones have a few hundred bytes for
+	// each iteration, and a call with tools can have a hundred of those.
+	maxObjectBytes = 128 << 10
 
 	// maxKeyBytes is how much of a string a Scanner keeps. It exceeds the length of every key that it looks for.
 	maxKeyBytes = 16
@@ -189,28 +190,40 @@ func (s *Scanner) closeObject() {
 	d.depth--
 }
 
+// counts are the numbers in a usage object, or in one of its iterations. With uint32, a negative or absurd count is an error,
+// and no sum overflows.
+type counts struct {
+	Prompt     uint32 `json:"prompt_tokens"`
+	Completion uint32 `json:"completion_tokens"`
+	Input      uint32 `json:"input_tokens"`
+	Output     uint32 `json:"output_tokens"`
+	Total      uint32 `json:"total_tokens"`
+
+	// OpenAI includes the cached tokens in those of the prompt, but Anthropic counts them apart.
+	CacheWrite uint32 `json:"cache_creation_input_tokens"`
+	CacheRead  uint32 `json:"cache_read_input_tokens"`
+}
+
+// tokens returns those of the prompt and of the output.
+func (c counts) tokens() (input, output int64) {
+	// Gateways that translate between the APIs send a count under both its names, so it must not be added twice.
+	input = max(int64(c.Prompt), int64(c.Input)+int64(c.CacheWrite)+int64(c.CacheRead))
+	output = int64(max(c.Completion, c.Output))
+	return input, output
+}
+
 // record adds the counts of a usage object.
 func (s *Scanner) record(object []byte, final bool) {
-	// With uint32, a negative or absurd count is an error, and no sum overflows.
-	var counts struct {
-		Prompt     uint32 `json:"prompt_tokens"`
-		Completion uint32 `json:"completion_tokens"`
-		Input      uint32 `json:"input_tokens"`
-		Output     uint32 `json:"output_tokens"`
-		Total      uint32 `json:"total_tokens"`
-
-		// OpenAI includes the cached tokens in those of the prompt, but Anthropic counts them apart.
-		CacheWrite uint32 `json:"cache_creation_input_tokens"`
-		CacheRead  uint32 `json:"cache_read_input_tokens"`
+	var usage struct {
+		counts
+		Iterations json.RawMessage `json:"iterations"`
 	}
-	if err := json.Unmarshal(object, &counts); err != nil {
+	if err := json.Unmarshal(object, &usage); err != nil {
 		return
 	}
 
-	// Gateways that translate between the APIs send a count under both its names, so it must not be added twice.
-	input := max(int64(counts.Prompt), int64(counts.Input)+int64(counts.CacheWrite)+int64(counts.CacheRead))
-	output := int64(max(counts.Completion, counts.Output))
-	total := int64(counts.Total)
+	input, output := usage.tokens()
+	total := max(int64(usage.Total), sumIterations(usage.Iterations))
 	if input+output+total == 0 {
 		return // a placeholder, or another unit such as seconds
 	}
@@ -219,4 +232,20 @@ func (s *Scanner) record(object []byte, final bool) {
 	s.output = max(s.output, output)
 	s.total = max(s.total, total)
 	s.final = s.final || final
+}
+
+// sumIterations returns the tokens of all steps of a call to Anthropic, or 0 if list is not a list of those. Anthropic bills
+// every step, but leaves some out of the other counts, such as a compaction.
+func sumIterations(list json.RawMessage) int64 {
+	var iterations []counts
+	if err := json.Unmarshal(list, &iterations); err != nil {
+		return 0
+	}
+
+	var sum int64
+	for _, iteration := range iterations {
+		input, output := iteration.tokens()
+		sum += input + output
+	}
+	return sum
 }

@@ -16,6 +16,9 @@ const (
 	chatUsage    = `data: {"choices":[],"usage":{"prompt_tokens":30,"completion_tokens":12,"total_tokens":42}}` + "\n\n"
 	messageStart = "event: message_start\n" +
 		`data: {"type":"message_start","message":{"content":[],"usage":{"input_tokens":10,"cache_read_input_tokens":20,"output_tokens":1}}}` + "\n\n"
+	compacted = `{"input_tokens":30,"output_tokens":12,"iterations":[` +
+		`{"type":"compaction","input_tokens":100,"cache_read_input_tokens":350,"output_tokens":50},` +
+		`{"type":"message","input_tokens":30,"output_tokens":12}]}`
 )
 
 func TestScannerFindsTheUsageWhereverTheBodyIsSplit(t *testing.T) {
@@ -37,6 +40,11 @@ func TestScannerFindsTheUsageWhereverTheBodyIsSplit(t *testing.T) {
 			`{"usage":{"input_tokens":10,"cache_creation_input_tokens":5,"cache_read_input_tokens":15,"output_tokens":12}}`, 42, true},
 		{"Anthropic, stream", typeEvents, messageStart + `data: {"delta":{},"usage":{"input_tokens":null,"output_tokens":12}}` + "\n\n", 42, true},
 		{"Anthropic, stream that breaks off", typeEvents, messageStart + `data: {"delta":{},"usage":{"output_tokens":1`, 31, false},
+		{"Anthropic, compaction", typeJSON, `{"usage":` + compacted + `}`, 542, true},
+		{"Anthropic, compaction in a stream", typeEvents, messageStart + `data: {"delta":{},"usage":` + compacted + "}\n\n", 542, true},
+		{"Anthropic, nothing but a compaction", typeJSON, `{"usage":{"input_tokens":0,"iterations":[{"input_tokens":42}]}}`, 42, true},
+		{"no iterations", typeJSON, `{"usage":{"input_tokens":42,"iterations":[]}}`, 42, true},
+		{"iterations of another kind", typeJSON, `{"usage":{"input_tokens":42,"iterations":3}}`, 42, true},
 		{"both names", typeJSON, `{"usage":{"prompt_tokens":30,"input_tokens":30,"completion_tokens":12,"output_tokens":12}}`, 42, true},
 
 		{"input of a tool", typeJSON, `{"content":[{"input":{"usage":{"input_tokens":900}}}],"usage":{"input_tokens":42}}`, 42, true},
@@ -59,6 +67,16 @@ func TestScannerFindsTheUsageWhereverTheBodyIsSplit(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestCallWithManyIterationsIsCounted(t *testing.T) {
+	const iteration = `{"type":"message","input_tokens":1,"output_tokens":1,"cache_read_input_tokens":0,"cache_creation_input_tokens":0,` +
+		`"cache_creation":{"ephemeral_5m_input_tokens":0,"ephemeral_1h_input_tokens":0}}`
+	body := `{"usage":{"iterations":[` + strings.Repeat(iteration+",", 199) + iteration + `]}}`
+
+	if tokens, _ := scan(typeJSON, body, 1000); tokens != 400 {
+		t.Errorf("got %d tokens, want 400", tokens)
 	}
 }
 
