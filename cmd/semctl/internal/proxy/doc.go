@@ -6,6 +6,8 @@
 //	proxy.go     the path of a request: exempt, or wait and then forward
 //	headers.go   group, priority and cost from the caller's headers; fencing tokens and slots for the upstream
 //	upstream.go  forwarding, and the errors of the upstream
+//	send.go      the connections to the upstream, and when a request is sent again
+//	bodycopy.go  the copy of a body that this needs
 //	redirect.go  URLs in responses that would lead around the proxy
 //	hangup.go    how long a request outlives its caller
 //	settle.go    what a request costs: nothing, the usage in its response, or the estimate

@@ -52,13 +52,14 @@ func start(t *testing.T, upstream http.HandlerFunc, change ...func(*Config)) *fi
 	t.Cleanup(server.Close)
 
 	config := Config{
-		Client:        f.client,
-		Logger:        slog.New(slog.NewTextHandler(&f.log, nil)),
-		Upstream:      must(url.Parse(server.URL)),
-		Limits:        []semhttp.Limit{{Name: "s"}},
-		KeepHost:      true,
-		CallerTimeout: time.Hour,
-		HangUpTimeout: time.Hour,
+		Client:         f.client,
+		Logger:         slog.New(slog.NewTextHandler(&f.log, nil)),
+		Upstream:       must(url.Parse(server.URL)),
+		Limits:         []semhttp.Limit{{Name: "s"}},
+		KeepHost:       true,
+		CallerTimeout:  time.Hour,
+		HangUpTimeout:  time.Hour,
+		MaxBufferBytes: 64 << 20,
 	}
 	for _, change := range change {
 		change(&config)
@@ -268,8 +269,8 @@ func TestVendorGetsItsOwnHostAndNoForwardedHeaders(t *testing.T) {
 }
 
 func TestCallersHostCannotSteerAForwardProxy(t *testing.T) {
-	p := New(Config{Upstream: must(url.Parse("http://app:8000")), KeepHost: true})
-	if p.upstream.Transport.(*http.Transport).Proxy != nil {
+	transport := newTransport(&Config{Upstream: must(url.Parse("http://app:8000")), KeepHost: true})
+	if transport.Proxy != nil {
 		t.Error("the transport honors HTTP_PROXY")
 	}
 }

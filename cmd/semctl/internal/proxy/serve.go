@@ -104,7 +104,7 @@ func (p *Proxy) drain(server *http.Server) {
 	// Closing the connections ends the requests that are blocked on their callers.
 	_ = server.Close() // the listener is already closed
 	p.shutDown(server, abortTimeout)
-	p.upstream.Transport.(*http.Transport).CloseIdleConnections()
+	p.sender.pool.CloseIdleConnections()
 	p.config.Logger.Info("stopped")
 }
 

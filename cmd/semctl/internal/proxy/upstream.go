@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -23,36 +22,13 @@ const (
 	// after every write. Doing that here too would cost a short response a second packet.
 	flushInterval = 5 * time.Millisecond
 
-	// upstreamIdleTimeout is below the 5 s after which uvicorn and Node.js close an idle connection. A request that meets
-	// such a close fails, and the proxy cannot know whether a retry is safe.
-	upstreamIdleTimeout = 4 * time.Second
-
-	// maxIdleUpstreamConns is high, because the permits limit the connections. With the default of 2, most requests
-	// would need a new one.
-	maxIdleUpstreamConns = 1024
-
-	// upstreamPingInterval is the silence after which an HTTP/2 connection is checked. All requests share that connection.
-	// If its peer vanished, they would hang with their permits until TCP gives up, which takes about 15 minutes.
-	upstreamPingInterval = 30 * time.Second
-
 	copyBufferBytes = 32 << 10
 )
 
 func (p *Proxy) newReverseProxy() *httputil.ReverseProxy {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.TLSClientConfig = &tls.Config{RootCAs: p.config.UpstreamCA, MinVersion: tls.VersionTLS12}
-	transport.DisableCompression = true // an upstream that compresses a stream often buffers it
-	transport.IdleConnTimeout = upstreamIdleTimeout
-	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: upstreamPingInterval}
-	transport.MaxIdleConns = maxIdleUpstreamConns
-	transport.MaxIdleConnsPerHost = maxIdleUpstreamConns
-	if p.config.KeepHost && p.config.Upstream.Scheme == "http" {
-		transport.Proxy = nil // HTTP_PROXY would connect to the server that the caller names in Host
-	}
-
 	return &httputil.ReverseProxy{
 		Rewrite:        p.rewrite,
-		Transport:      transport,
+		Transport:      p.sender,
 		FlushInterval:  flushInterval,
 		BufferPool:     &bufferPool{},
 		ModifyResponse: p.modifyResponse,
@@ -121,7 +97,7 @@ func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 	p.config.Headers.removeForgeries(r.Out.Trailer)
 	setPermitHeaders(r.Out.Header, semhttp.Permits(r.In.Context()))
 
-	r.Out = p.meterRequest(r.Out)
+	p.meterRequest(r.Out)
 }
 
 // escapeInvalid escapes the bytes that a URL's path must not contain, but that callers send all the same. If there is one,

@@ -1,0 +1,216 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// upstreamIdleTimeout is below the 5 s after which uvicorn and Node.js close an idle connection. A request that meets
+	// such a close fails, and the proxy cannot know whether a retry is safe.
+	upstreamIdleTimeout = 4 * time.Second
+
+	// maxIdleUpstreamConns is high, because the permits limit the connections. With the default of 2, most requests
+	// would need a new one.
+	maxIdleUpstreamConns = 1024
+
+	// upstreamPingInterval is the silence after which an HTTP/2 connection is checked. All requests share that connection.
+	// If its peer vanished, they would hang with their permits until TCP gives up, which takes about 15 minutes.
+	upstreamPingInterval = 30 * time.Second
+
+	// maxRefusals ends a request that the upstream refuses every time. The first repeat is immediate, and each further one
+	// waits refusalDelay longer.
+	maxRefusals  = 20
+	refusalDelay = 10 * time.Millisecond
+)
+
+// errRepeatable is the error of a request without a body that net/http was about to send again. The upstream may have
+// worked on it.
+var errRepeatable = errors.New("the upstream has dropped the request")
+
+// sender is the http.RoundTripper for the upstream. It lets the upstream work on a request at most twice.
+//
+// An http.Transport alone repeats too much and too little. It sends a GET again on every idle connection, all under one
+// permit. But it fails a POST that an HTTP/2 server has refused unseen, as nginx does after every 1,000 requests.
+type sender struct {
+	config *Config
+	pool   *http.Transport
+	copies *copyAccount
+}
+
+func newSender(config *Config) *sender {
+	s := &sender{config: config, pool: newTransport(config), copies: newCopyAccount(config.MaxBufferBytes)}
+
+	// The transport calls Proxy whenever it looks for a connection, except for an open one with HTTP/2. No other hook can
+	// return an error.
+	chooseProxy := s.pool.Proxy
+	s.pool.Proxy = func(r *http.Request) (*url.URL, error) {
+		if attemptOf(r).written.Load() {
+			return nil, errRepeatable
+		}
+		if chooseProxy == nil {
+			return nil, nil
+		}
+		return chooseProxy(r)
+	}
+	return s
+}
+
+func newTransport(config *Config) *http.Transport {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.TLSClientConfig = &tls.Config{RootCAs: config.UpstreamCA, MinVersion: tls.VersionTLS12}
+	transport.DisableCompression = true // an upstream that compresses a stream often buffers it
+	transport.IdleConnTimeout = upstreamIdleTimeout
+	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: upstreamPingInterval}
+	transport.MaxIdleConns = maxIdleUpstreamConns
+	transport.MaxIdleConnsPerHost = maxIdleUpstreamConns
+	if config.KeepHost && config.Upstream.Scheme == "http" {
+		transport.Proxy = nil // HTTP_PROXY would connect to the server that the caller names in Host
+	}
+	return transport
+}
+
+func (s *sender) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Body == nil {
+		resp, err := s.send(r, nil, s.pool.RoundTrip)
+		if errors.Is(err, errRepeatable) {
+			return s.send(r, nil, s.roundTripOnNewConn)
+		}
+		return resp, err
+	}
+
+	body := &bodyCopy{source: r.Body, account: s.copies}
+	defer body.drop()
+	return s.send(r, body, s.pool.RoundTrip)
+}
+
+// send sends a request once, not counting the times that the upstream refuses it unseen. body is nil if r has none.
+func (s *sender) send(r *http.Request, body *bodyCopy, roundTrip func(*http.Request) (*http.Response, error)) (*http.Response, error) {
+	meter := &exchangeOf(r).meter
+	connectedBefore := meter.connected.Load()
+
+	for refusals := 0; ; refusals++ {
+		a := &attempt{meter: meter, body: body}
+		out := a.begin(r)
+		resp, err := roundTrip(out)
+		switch {
+		case err == nil:
+			return resp, nil
+		case errors.Is(context.Cause(out.Context()), errRepeatable):
+			return nil, errRepeatable
+		case !a.wasRefused(err):
+			return nil, err
+		}
+
+		meter.connected.Store(connectedBefore)
+		if refusals == maxRefusals {
+			return nil, fmt.Errorf("the upstream has refused the request %d times: %w", refusals+1, err)
+		}
+		if body != nil && !body.isIntact() {
+			return nil, fmt.Errorf("the upstream has refused a request, and the proxy has no copy of its body: %w", err)
+		}
+
+		select {
+		case <-time.After(time.Duration(refusals) * refusalDelay):
+		case <-r.Context().Done():
+			return nil, context.Cause(r.Context())
+		}
+	}
+}
+
+// roundTripOnNewConn sends a request on a connection of its own, which ends with the response. It repeats nothing.
+func (s *sender) roundTripOnNewConn(r *http.Request) (*http.Response, error) {
+	transport := newTransport(s.config)
+	transport.DisableKeepAlives = true
+
+	// With HTTP/1, a transport repeats a request only after a failure on a reused connection.
+	if r.URL.Scheme == "http" || offersWebSocket(r) {
+		return transport.RoundTrip(r)
+	}
+
+	// NewClientConn would choose the proxy without the port, which NO_PROXY can name.
+	chooseProxy := transport.Proxy
+	transport.Proxy = func(*http.Request) (*url.URL, error) { return chooseProxy(r) }
+
+	conn, err := transport.NewClientConn(r.Context(), r.URL.Scheme, net.JoinHostPort(r.URL.Hostname(), r.URL.Port()))
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(r.Context(), func() { _ = conn.Close() }) // it has usually closed itself by then
+
+	attemptOf(r).noteConnection(true)
+	return conn.RoundTrip(r)
+}
+
+// attempt follows one call of a transport, and keeps the transport from writing the request twice.
+type attempt struct {
+	meter  *meter
+	body   *bodyCopy // nil if the request has none
+	cancel context.CancelCauseFunc
+
+	// The transport sets these on its own goroutines.
+	connected atomic.Bool
+	written   atomic.Bool // the head of the request may have left
+}
+
+// attemptKey is the context key of a request's *attempt.
+type attemptKey struct{}
+
+func attemptOf(r *http.Request) *attempt { return r.Context().Value(attemptKey{}).(*attempt) }
+
+// begin returns the request to pass to the transport in place of r.
+func (a *attempt) begin(r *http.Request) *http.Request {
+	ctx := context.WithValue(r.Context(), attemptKey{}, a)
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: a.gotConn, WroteHeaders: func() { a.written.Store(true) }})
+	ctx, a.cancel = context.WithCancelCause(ctx) // the end of r cancels it too
+
+	out := r.WithContext(ctx)
+	if a.body != nil {
+		out.Body = a.body.open()
+	}
+	return out
+}
+
+func (a *attempt) gotConn(info httptrace.GotConnInfo) {
+	// This is a repeat on an open HTTP/2 connection. There, the transport checks the context before it writes.
+	if a.written.Load() {
+		a.cancel(errRepeatable)
+		return
+	}
+
+	conn, isTLS := info.Conn.(*tls.Conn)
+	a.noteConnection(isTLS && conn.ConnectionState().NegotiatedProtocol == "h2")
+}
+
+// noteConnection records that the request is about to be written. Only HTTP/2 can refuse it afterwards.
+func (a *attempt) noteConnection(mayRefuse bool) {
+	a.connected.Store(true)
+	a.meter.connected.Store(true)
+	if mayRefuse && a.body != nil {
+		a.body.keepForRefusal()
+	}
+}
+
+// wasRefused reports whether an attempt has failed on a connection, and the upstream is certain to have ignored it.
+func (a *attempt) wasRefused(err error) bool {
+	if !a.connected.Load() {
+		return false
+	}
+	if !a.written.Load() {
+		return true
+	}
+
+	// RFC 9113, section 8.7, names these two refusals. net/http neither exports nor wraps their errors. Request.GetBody would
+	// need no text, but with it the transport also repeats a POST after a PROTOCOL_ERROR, which can follow the work.
+	text := err.Error()
+	return strings.Contains(text, "graceful shutdown GOAWAY") || strings.Contains(text, "; REFUSED_STREAM; received from peer")
+}
