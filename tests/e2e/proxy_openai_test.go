@@ -196,9 +196,14 @@ func TestProxyReplicasKeepOneLimitUnderFaults(t *testing.T) {
 	}
 }
 
-// smallModel answers with 100 tokens. As with OpenAI's defaults, a stream does not report them.
+// smallModel answers with 100 tokens. As at OpenAI, a stream reports them only on request.
 func smallModel(w http.ResponseWriter, r *http.Request) {
-	var request struct{ Stream bool }
+	var request struct {
+		Stream  bool
+		Options struct {
+			IncludeUsage bool `json:"include_usage"`
+		} `json:"stream_options"`
+	}
 	if err := json.Unmarshal(must(io.ReadAll(r.Body)), &request); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
@@ -210,7 +215,11 @@ func smallModel(w http.ResponseWriter, r *http.Request) {
 	}
 
 	w.Header().Set("Content-Type", "text/event-stream")
-	fmt.Fprint(w, `data: {"choices":[{"delta":{"content":"x"}}]}`+"\n\ndata: [DONE]\n\n")
+	fmt.Fprint(w, `data: {"choices":[{"delta":{"content":"x"}}]}`+"\n\n")
+	if request.Options.IncludeUsage {
+		fmt.Fprint(w, `data: {"choices":[],"usage":{"total_tokens":100}}`+"\n\n")
+	}
+	fmt.Fprint(w, "data: [DONE]\n\n")
 	w.(http.Flusher).Flush()
 	time.Sleep(100 * time.Millisecond) // the client hangs up meanwhile
 }
@@ -227,15 +236,11 @@ func TestProxyOfTheGuideServesAClientOnItsDefaults(t *testing.T) {
 	semctlOutput(t, node.Addr, create)
 	proxy := startReplica(t, node.Addr, upstream.URL, strings.Fields(flags)...)
 
-	start := time.Now()
 	if output, err := exec.CommandContext(t.Context(), "python", "openai/defaults.py", proxy.url()).CombinedOutput(); err != nil {
 		t.Fatalf("defaults.py: %v\n%s", err, output)
 	}
 
-	testutil.Until(t, "the proxy warns", func() bool { return strings.Contains(proxy.Log(), "include_usage") })
-	if n := strings.Count(proxy.Log(), "include_usage"); n > 1+int(time.Since(start).Minutes()) {
-		t.Errorf("got %d warnings, want one a minute", n)
-	}
+	node.Dial().AwaitInfo("llm", "cost_total", 40*100)
 }
 
 // startLlama starts llama.cpp with a small model on one thread, and returns its URL.

@@ -13,7 +13,7 @@ REQUEST = {"model": "any", "messages": [{"role": "user", "content": "Hi"}]}
 
 
 def stream(_):
-    return list(client.chat.completions.create(**REQUEST, stream=True))
+    return [chunk.choices[0] for chunk in client.chat.completions.create(**REQUEST, stream=True)]
 
 
 def complete(_):

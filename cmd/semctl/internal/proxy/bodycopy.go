@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -59,6 +60,7 @@ type bodyCopy struct {
 
 	mu      sync.Mutex
 	keeping bool
+	pinned  bool        // the copy does not expire
 	err     error       // with which the source has ended; io.EOF if it is complete
 	expiry  *time.Timer // calls drop; nil until a reader has reached the end
 
@@ -74,6 +76,33 @@ func (c *bodyCopy) keepForRefusal() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.keeping = true
+}
+
+// keepUntilDropped keeps the copy however long the response takes.
+func (c *bodyCopy) keepUntilDropped() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.keeping = true
+	c.pinned = true
+}
+
+// readAhead reads as much of the body as there is memory for, and returns it. Call it before any other method.
+func (c *bodyCopy) readAhead(buffer []byte) (start net.Buffers, isWhole bool, err error) {
+	hasRoom := true
+	for hasRoom && c.err == nil {
+		var n int
+		n, c.err = c.source.Read(buffer)
+		if n > 0 {
+			c.blocks = append(c.blocks, bytes.Clone(buffer[:n]))
+			hasRoom = c.reserve(n)
+		}
+	}
+
+	isWhole = errors.Is(c.err, io.EOF)
+	if c.err != nil && !isWhole {
+		return nil, false, fmt.Errorf("read the body: %w", c.err)
+	}
+	return slices.Clone(c.blocks), isWhole, nil
 }
 
 // isIntact reports whether a new reader would get the whole body.
@@ -134,7 +163,7 @@ func (c *bodyCopy) readSource(p []byte) (int, error) {
 	if n > 0 {
 		c.blocks = append(c.blocks, bytes.Clone(p[:n]))
 	}
-	if c.err != nil && c.expiry == nil {
+	if c.err != nil && c.expiry == nil && !c.pinned {
 		c.expiry = time.AfterFunc(refusalWindow, c.drop)
 	}
 	return n, c.err

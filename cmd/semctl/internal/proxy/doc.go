@@ -11,6 +11,7 @@
 //	redirect.go  URLs in responses that would lead around the proxy
 //	hangup.go    how long a request outlives its caller
 //	settle.go    what a request costs: nothing, the usage in its response, or the estimate
+//	askusage.go  the option without which OpenAI's streams report no usage
 //	pause.go     the pause that an upstream asks for with a 429
 //	conn.go      the callers' connections: their number, how they end, and a timeout for a caller that stops reading
 //	body.go      the callers' bodies: a timeout for a caller that stops sending
@@ -19,4 +20,5 @@
 //	monitor.go   probes and metrics
 //
 // The proxy has one upstream. Routing, retries, logins and parsing of requests are a gateway's job.
+// Asking for the usage is the one exception.
 package proxy

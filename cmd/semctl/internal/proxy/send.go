@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/semserver/semserver/internal/loglimit"
 )
 
 const (
@@ -42,13 +44,23 @@ var errRepeatable = errors.New("the upstream has dropped the request")
 // An http.Transport alone repeats too much and too little. It sends a GET again on every idle connection, all under one
 // permit. But it fails a POST that an HTTP/2 server has refused unseen, as nginx does after every 1,000 requests.
 type sender struct {
-	config *Config
-	pool   *http.Transport
-	copies *copyAccount
+	config   *Config
+	warnings *loglimit.Limiter
+	pool     *http.Transport
+	copies   *copyAccount
+	models   *modelRecord
+
+	buffers bufferPool
 }
 
-func newSender(config *Config) *sender {
-	s := &sender{config: config, pool: newTransport(config), copies: newCopyAccount(config.MaxBufferBytes)}
+func newSender(config *Config, warnings *loglimit.Limiter) *sender {
+	s := &sender{
+		config:   config,
+		warnings: warnings,
+		pool:     newTransport(config),
+		copies:   newCopyAccount(config.MaxBufferBytes),
+		models:   newModelRecord(),
+	}
 
 	// The transport calls Proxy whenever it looks for a connection, except for an open one with HTTP/2. No other hook can
 	// return an error.
@@ -90,6 +102,9 @@ func (s *sender) RoundTrip(r *http.Request) (*http.Response, error) {
 
 	body := &bodyCopy{source: r.Body, account: s.copies}
 	defer body.drop()
+	if s.mayNeedUsageOption(r) {
+		return s.sendCompletion(r, body)
+	}
 	return s.send(r, body, s.pool.RoundTrip)
 }
 

@@ -85,7 +85,7 @@ func TestResponseDecidesTheCost(t *testing.T) {
 
 			f.wantCost(1, test.cost)
 			f.awaitMetric(fmt.Sprint("missing_usage_total ", test.missing))
-			if warns := strings.Contains(f.log.String(), "include_usage"); warns != test.warns {
+			if warns := strings.Contains(f.log.String(), "has no usage"); warns != test.warns {
 				t.Errorf("got a warning: %v, want %v", warns, test.warns)
 			}
 		})
@@ -182,7 +182,7 @@ func TestUsageOfAStreamThatTheCallerLeaves(t *testing.T) {
 
 			f.wantCost(1, test.cost)
 			wantWarning := test.event != usageOf42
-			if warns := strings.Contains(f.log.String(), "include_usage"); warns != wantWarning {
+			if warns := strings.Contains(f.log.String(), "has no usage"); warns != wantWarning {
 				t.Errorf("got a warning: %v, want %v", warns, wantWarning)
 			}
 		})

@@ -30,7 +30,7 @@ func (p *Proxy) newReverseProxy() *httputil.ReverseProxy {
 		Rewrite:        p.rewrite,
 		Transport:      p.sender,
 		FlushInterval:  flushInterval,
-		BufferPool:     &bufferPool{},
+		BufferPool:     &p.sender.buffers,
 		ModifyResponse: p.modifyResponse,
 		ErrorHandler:   p.handleUpstreamError,
 		ErrorLog:       slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn), // upstreamBody logs the same, with a limit
@@ -134,6 +134,7 @@ func (p *Proxy) modifyResponse(resp *http.Response) error {
 
 	closeIfBodyIsUnread(resp.Header, resp.Request)
 	resp.Body = &upstreamBody{ReadCloser: resp.Body, proxy: p, request: resp.Request, usage: scanner}
+	hideUsage(resp)
 
 	p.pauseIfAsked(resp)
 	return p.rewriteRedirects(resp)

@@ -8,6 +8,9 @@
 //
 // encoding/json would keep a whole response in memory, and embeddings or images take megabytes. So a Scanner follows only
 // the strings and braces, and decodes nothing but the usage.
+//
+// OpenAI's chat streams report a usage only on request. [Ask] adds that to a request, and [Hide] removes its effect from the
+// response.
 package usage
 
 import (
@@ -27,6 +30,8 @@ const (
 
 	// countSuffix ends the key of every count. It begins with a letter that is rare in events, which speeds up the search.
 	countSuffix = `kens"`
+
+	eventStream = "text/event-stream"
 )
 
 // Scanner finds the usage in the body of one response. It is not safe for concurrent use.
@@ -67,13 +72,19 @@ const (
 func NewScanner(contentType string) *Scanner {
 	mediaType, _, _ := mime.ParseMediaType(contentType) // empty if it is invalid
 	switch {
-	case mediaType == "text/event-stream":
+	case mediaType == eventStream:
 		return &Scanner{isStream: true}
 	case strings.HasSuffix(mediaType, "json"):
 		return &Scanner{}
 	default:
 		return nil
 	}
+}
+
+// IsStream reports whether a response with this Content-Type is a stream of events.
+func IsStream(contentType string) bool {
+	mediaType, _, _ := mime.ParseMediaType(contentType) // empty if it is invalid
+	return mediaType == eventStream
 }
 
 // Tokens returns the tokens of the prompt, cached or not, and of the output. It returns 0 if no usage has appeared. Unless
