@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/semserver/semserver/internal/loglimit"
@@ -74,7 +75,34 @@ func newSender(config *Config, warnings *loglimit.Limiter) *sender {
 		}
 		return chooseProxy(r)
 	}
+
+	dial := s.pool.DialContext
+	s.pool.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return &upstreamConn{Conn: conn}, nil
+	}
 	return s
+}
+
+// upstreamConn is a connection that hides failed writes from HTTP/2. Its reads report the failure instead.
+//
+// nginx closes a connection right after its GOAWAY and its last response. A write can notice that before those frames have been
+// read. The transport would then fail all requests on the connection, both the refused and the answered ones.
+type upstreamConn struct {
+	net.Conn
+	isHTTP2 atomic.Bool
+}
+
+func (c *upstreamConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	peerHasClosed := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+	if peerHasClosed && c.isHTTP2.Load() {
+		return len(p), nil
+	}
+	return n, err
 }
 
 func newTransport(config *Config) *http.Transport {
@@ -203,7 +231,14 @@ func (a *attempt) gotConn(info httptrace.GotConnInfo) {
 	}
 
 	conn, isTLS := info.Conn.(*tls.Conn)
-	a.noteConnection(isTLS && conn.ConnectionState().NegotiatedProtocol == "h2")
+	isHTTP2 := isTLS && conn.ConnectionState().NegotiatedProtocol == "h2"
+	a.noteConnection(isHTTP2)
+	if !isHTTP2 {
+		return
+	}
+	if socket, ok := conn.NetConn().(*upstreamConn); ok {
+		socket.isHTTP2.Store(true)
+	}
 }
 
 // noteConnection records that the request is about to be written. Only HTTP/2 can refuse it afterwards.

@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// reaction is what a scripted HTTP/2 upstream does with a request that it has read to its end.
+// reaction is what a scripted HTTP/2 upstream does with a request.
 type reaction int
 
 const (
@@ -27,6 +27,7 @@ const (
 	refuseStream                  // refuses it with REFUSED_STREAM
 	protocolError                 // resets it with PROTOCOL_ERROR, which leaves open whether it was processed
 	disconnect
+	goAwayAndClose // refuses it after the start of its body, and disconnects while the proxy is still writing
 )
 
 // scriptedHTTP2 is an upstream that writes HTTP/2 by hand, because net/http cannot be told to refuse a request.
@@ -73,6 +74,7 @@ func (u *scriptedHTTP2) serve(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 
 	io.CopyN(io.Discard, conn, int64(len(preface)))
 	write(frameSettings, 0, 0, nil)
+	write(frameWindow, 0, 0, word(1<<30))
 
 	var body []byte
 	for {
@@ -91,16 +93,19 @@ func (u *scriptedHTTP2) serve(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 			write(frameSettings, ack, 0, nil)
 		case kind == frameHeaders:
 			body = nil
+			write(frameWindow, 0, stream, word(1<<30))
 		case kind == frameData && len(payload) > 0:
 			body = append(body, payload...)
-			write(frameWindow, 0, 0, word(uint32(len(payload))))
-			write(frameWindow, 0, stream, word(uint32(len(payload))))
 		}
-		if kind > frameHeaders || flags&endStream == 0 {
+
+		next := u.script[min(int(u.requests.Load()), len(u.script)-1)]
+		isDue := flags&endStream != 0 || (next == goAwayAndClose && len(body) > 100_000)
+		if kind > frameHeaders || !isDue {
 			continue
 		}
 
-		switch u.script[min(int(u.requests.Add(1)), len(u.script))-1] {
+		u.requests.Add(1)
+		switch next {
 		case echoBody:
 			write(frameHeaders, endHeaders, stream, []byte(status200))
 			for piece := range slices.Chunk(body, 1<<14) {
@@ -114,6 +119,12 @@ func (u *scriptedHTTP2) serve(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 		case protocolError:
 			write(frameReset, 0, stream, word(codeProtocol))
 		case disconnect:
+			return
+		case goAwayAndClose:
+			// Frames of an unknown type keep the proxy's reader busy, so that its writer is the first to notice.
+			conn.Write(slices.Repeat([]byte{0, 0, 0, 0xff, 0, 0, 0, 0, 0}, 3000))
+			write(frameGoAway, 0, 0, slices.Concat(word(0), word(0)))
+			conn.NetConn().Close()
 			return
 		}
 	}
@@ -141,6 +152,7 @@ func TestHTTP2RequestIsRepeatedOnlyIfThatIsSafe(t *testing.T) {
 	}{
 		{"POST after GOAWAY", "body", []reaction{goAway, echoBody}, 1, 200, 2, estimate},
 		{"POST after several refusals", large.String(), []reaction{goAway, refuseStream, goAway, echoBody}, 64 << 20, 200, 4, estimate},
+		{"POST after GOAWAY and a close", large.String(), append(slices.Repeat([]reaction{goAwayAndClose}, 10), echoBody), 64 << 20, 200, 11, estimate},
 		{"POST that is always refused", "body", []reaction{goAway}, 1, 502, maxRefusals + 1, 0},
 		{"POST without room for a copy", large.String(), []reaction{goAway, echoBody}, 1, 502, 1, 0},
 		{"POST after a reset", "body", []reaction{protocolError, echoBody}, 1, 502, 1, estimate},
