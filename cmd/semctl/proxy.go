@@ -20,6 +20,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/client/semhttp"
@@ -93,7 +94,7 @@ func newProxyCommand(a *app) *cobra.Command {
     --sem vendor --capacity 5 --pause-on-429 semaphore`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return fmt.Errorf("unexpected argument %q", args[0])
+				return errors.New("unexpected argument; the proxy takes only flags, such as --upstream URL")
 			}
 			return nil
 		},
@@ -113,7 +114,17 @@ func newProxyCommand(a *app) *cobra.Command {
 		},
 	}
 	opts.defineFlags(a, cmd)
+	cmd.SetFlagErrorFunc(omitFlagValue)
 	return cmd
+}
+
+// omitFlagValue keeps an invalid value out of the error for a flag. Vendors put keys into any part of a URL, and a whole header
+// such as "Authorization: Bearer KEY" is easily given in place of its name.
+func omitFlagValue(cmd *cobra.Command, err error) error {
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		return fmt.Errorf("invalid --%s: %w", invalid.GetFlag().Name, invalid.Unwrap())
+	}
+	return cmd.Parent().FlagErrorFunc()(cmd, err)
 }
 
 func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
@@ -194,7 +205,7 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 
 	for _, path := range opts.config.Exempt {
 		if !strings.HasPrefix(path, "/") || strings.ContainsAny(path, "*?") {
-			return fmt.Errorf("--exempt %q must be an exact path, such as /health", path)
+			return errors.New("--exempt must be an exact path without a query, such as /health")
 		}
 	}
 
@@ -338,7 +349,7 @@ func (opts *proxyOptions) openListeners(ctx context.Context, logger *slog.Logger
 	if err != nil {
 		return nil, nil, fmt.Errorf("--listen: %w", err)
 	}
-	details := []any{"listen", listener.Addr().String(), "upstream", opts.config.Upstream.String()}
+	details := []any{"listen", listener.Addr().String(), "upstream", withoutPath(opts.config.Upstream)}
 
 	if opts.metricsListen != "" {
 		monitor, err = config.Listen(ctx, "tcp", opts.metricsListen)
@@ -351,6 +362,15 @@ func (opts *proxyOptions) openListeners(ctx context.Context, logger *slog.Logger
 
 	logger.Info("listening", details...)
 	return listener, monitor, nil
+}
+
+// withoutPath describes the upstream for the log. Its path can be a secret, as with a webhook or Telegram's /botTOKEN.
+func withoutPath(upstream *url.URL) string {
+	origin := upstream.Scheme + "://" + upstream.Host
+	if strings.Trim(upstream.Path, "/") == "" {
+		return origin
+	}
+	return origin + "/..."
 }
 
 // checkServer connects, and reports a wrong address or password, and settings that do not match the flags. The proxy

@@ -243,6 +243,21 @@ func TestProxyKeepsItsMemoryLimitIfTheUpstreamDoesNotRead(t *testing.T) {
 	}
 }
 
+func TestProxyLogsNoSecretOfAURL(t *testing.T) {
+	t.Parallel()
+	node := testserver.Start(t)
+	upstream := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	t.Cleanup(upstream.Close)
+	proxy := startReplica(t, node.Addr, upstream.URL+"/botsesame", "--sem", "api", "--capacity", "1")
+
+	wantResponse(t, must(http.Get(proxy.url()+"/sesame?key=sesame")), http.StatusBadGateway, "UPSTREAM")
+
+	testutil.Until(t, "the proxy warns", func() bool { return strings.Contains(proxy.Log(), "no response") })
+	if log := proxy.Log(); strings.Contains(log, "sesame") || !strings.Contains(log, upstream.URL) {
+		t.Errorf("the proxy has logged:\n%s", log)
+	}
+}
+
 func TestProxyFlagsReachTheRequest(t *testing.T) {
 	t.Parallel()
 	node := testserver.Start(t)
