@@ -31,7 +31,7 @@ type copyAccount struct {
 	free int64 // never negative
 }
 
-func newCopyAccount(maxBufferBytes int64) *copyAccount { return &copyAccount{free: maxBufferBytes / 2} }
+func newCopyAccount(maxBufferBytes int64) *copyAccount { return &copyAccount{free: maxBufferBytes / 4} }
 
 // reserve takes more bytes for a copy that already has some, and reports whether that was allowed.
 func (a *copyAccount) reserve(has, more int64) bool {

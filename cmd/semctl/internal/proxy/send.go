@@ -197,8 +197,8 @@ func (s *sender) roundTripOnNewConn(r *http.Request) (*http.Response, error) {
 // attempt follows one call of a transport, and keeps the transport from writing the request twice.
 type attempt struct {
 	meter  *meter
-	body   *bodyCopy // nil if the request has none
-	cancel context.CancelCauseFunc
+	body   *bodyCopy               // nil if the request has none
+	cancel context.CancelCauseFunc // nil without TLS, and so without HTTP/2
 
 	// The transport sets these on its own goroutines.
 	connected atomic.Bool
@@ -214,7 +214,9 @@ func attemptOf(r *http.Request) *attempt { return r.Context().Value(attemptKey{}
 func (a *attempt) begin(r *http.Request) *http.Request {
 	ctx := context.WithValue(r.Context(), attemptKey{}, a)
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: a.gotConn, WroteHeaders: func() { a.written.Store(true) }})
-	ctx, a.cancel = context.WithCancelCause(ctx) // the end of r cancels it too
+	if r.URL.Scheme == "https" {
+		ctx, a.cancel = context.WithCancelCause(ctx) // the end of r cancels it too
+	}
 
 	out := r.WithContext(ctx)
 	if a.body != nil {
@@ -225,7 +227,7 @@ func (a *attempt) begin(r *http.Request) *http.Request {
 
 func (a *attempt) gotConn(info httptrace.GotConnInfo) {
 	// This is a repeat on an open HTTP/2 connection. There, the transport checks the context before it writes.
-	if a.written.Load() {
+	if a.written.Load() && a.cancel != nil {
 		a.cancel(errRepeatable)
 		return
 	}

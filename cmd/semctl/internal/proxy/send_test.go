@@ -121,8 +121,8 @@ func (u *scriptedHTTP2) serve(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 		case disconnect:
 			return
 		case goAwayAndClose:
-			// Frames of an unknown type keep the proxy's reader busy, so that its writer is the first to notice.
-			conn.Write(slices.Repeat([]byte{0, 0, 0, 0xff, 0, 0, 0, 0, 0}, 3000))
+			// Many small frames keep the proxy's reader busy, so that its writer is the first to notice.
+			conn.Write(slices.Repeat([]byte{0, 0, 4, frameWindow, 0, 0, 0, 0, 0, 0, 0, 0, 1}, 3000))
 			write(frameGoAway, 0, 0, slices.Concat(word(0), word(0)))
 			conn.NetConn().Close()
 			return
@@ -276,14 +276,17 @@ func TestCopiesShareTheirMemoryAndExpire(t *testing.T) {
 			return c
 		}
 
-		if !send().isIntact() || !send().isIntact() {
-			t.Error("a copy was dropped although there was room")
+		for range 2 {
+			if !send().isIntact() {
+				t.Error("a copy was dropped although there was room")
+			}
 		}
 		if send().isIntact() {
 			t.Error("a copy has taken more than half of the free memory")
 		}
 
-		time.Sleep(refusalWindow + time.Second)
+		time.Sleep(refusalWindow)
+		synctest.Wait()
 		if account.free != 1<<20 {
 			t.Errorf("only %d bytes are free", account.free)
 		}

@@ -16,6 +16,9 @@ const (
 
 	// maxMemberBytes limits the members of a request that Ask decodes. Longer ones, such as the messages, only pass through.
 	maxMemberBytes = 1 << 10
+
+	// maxReadBytes limits the edited bytes that Ask holds. The HTTP/2 transport reads up to 512 KiB at once.
+	maxReadBytes = 16 << 10
 )
 
 // Ask returns the JSON body of a request for an OpenAI completion, with stream_options.include_usage set if it streams.
@@ -52,7 +55,7 @@ type asker struct {
 func (a *asker) Read(p []byte) (int, error) {
 	for a.out.Len() == 0 && a.err == nil && len(p) > 0 {
 		var n int
-		n, a.err = a.body.Read(p)
+		n, a.err = a.body.Read(p[:min(len(p), maxReadBytes)])
 		a.scan(p[:n])
 		if a.err != nil {
 			a.out.Write(a.member) // the object has no end, which the upstream will report
