@@ -18,7 +18,7 @@ import (
 func service(t *testing.T, addr, flags, script string) *shellCommand {
 	endpoint := httptest.NewUnstartedServer(nil)
 	t.Cleanup(endpoint.Close)
-	p := job(t, addr, fmt.Sprintf("--until-ready http://%s %s", endpoint.Listener.Addr(), flags), script)
+	p := job(t, addr, fmt.Sprintf("--until-ready http://sesame@%s/?token=sesame %s", endpoint.Listener.Addr(), flags), script)
 	endpoint.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if !p.hasFile("ready") {
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -160,6 +160,9 @@ func TestSemctlServiceDoesNotStartIfAnotherProcessAnswers(t *testing.T) {
 	p := service(t, s.Addr, "", "touch started")
 	p.becomeReady()
 	p.start().wantExit(126).awaitOutput("another process already answers at http://")
+	if p.output.Count("sesame") > 0 {
+		t.Errorf("got output %q, want it without the secret of the URL", &p.output)
+	}
 	if p.hasFile("started") {
 		t.Error("the command has started")
 	}

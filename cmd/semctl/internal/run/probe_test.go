@@ -1,6 +1,7 @@
 package run
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -36,6 +37,41 @@ func TestProbeAcceptsOnlySuccess(t *testing.T) {
 		}
 		if err := probe.try(t.Context()); (err == nil) != want {
 			t.Errorf("%s: got %v, want ready: %v", url, err, want)
+		}
+	}
+}
+
+func TestProbeErrorHasNoSecret(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		defer conn.Close()
+		switch r.URL.Path {
+		case "/echo":
+			fmt.Fprintf(conn, "GET %s HTTP/1.1\r\n\r\n", r.RequestURI)
+		case "/reason":
+			fmt.Fprintf(conn, "HTTP/1.1 404 No %s\r\n\r\n", r.RequestURI)
+		}
+	}))
+	defer server.Close()
+
+	for _, host := range []string{server.Listener.Addr().String(), "127.0.0.1:1"} {
+		for _, format := range []string{
+			"http://sesame@%s/",
+			"http://app:sesame@%s/reason",
+			"http://%s/sesame#sesame",
+			"http://%s/echo?token=sesame",
+			"http://%s/reason?token=sesame",
+			"https://%s/?token=sesame",
+		} {
+			url := fmt.Sprintf(format, host)
+			probe, err := ParseProbe(url)
+			if err != nil {
+				t.Fatalf("%s: %v", url, err)
+			}
+			err = probe.try(t.Context())
+			if err == nil || strings.Contains(err.Error(), "sesame") || !strings.Contains(err.Error(), host) {
+				t.Errorf("%s: got %v, want an error with the host and without the secret", url, err)
+			}
 		}
 	}
 }

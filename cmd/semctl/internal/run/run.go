@@ -165,7 +165,7 @@ func (r *Runner) checkNotReady() (status int, err error) {
 	}
 	if answers {
 		return StatusCannotRun, fmt.Errorf(
-			"another process already answers at %s; stop it, or give --until-ready the command's own address", probe.target.Redacted())
+			"another process already answers at %s; stop it, or give --until-ready the command's own address", probe)
 	}
 	return 0, nil
 }
