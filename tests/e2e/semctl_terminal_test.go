@@ -94,6 +94,17 @@ func TestSemctlReportOfLeftoversDoesNotSuspendIt(t *testing.T) {
 	s.wantIdle()
 }
 
+func TestSemctlCtrlCEndsWaitForLeftover(t *testing.T) {
+	t.Parallel()
+	s := startJobServer(t)
+	term := s.shell()
+	term.Enter(`stty tostop; semctl run --sem jobs -- sh -c 'timeout 300 sleep 300 &'`)
+	term.Await("waiting for process")
+	term.Press("C-c")
+	term.Await("[130]")
+	s.wantIdle()
+}
+
 func TestSemctlConfirmationPrompt(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)

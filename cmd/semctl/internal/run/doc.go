@@ -23,7 +23,8 @@
 // A job may start a service, so what happens to a process depends on how the command has ended:
 //
 //	process                                 success    failure    killed
-//	in the command's process group          stopped    stopped    stopped
+//	in the command's process group          watched    stopped    stopped
+//	in the group of a timeout(1)            watched    stopped    stopped
 //	in another group                        stays      stopped    stopped
 //	in another group, and set-user-ID       stays      stays      stopped
 //	in another session                      stays      stays      stopped
@@ -32,8 +33,11 @@
 //
 // The command counts as killed if semctl has asked it to stop, or if its status is 124 or 129 to 192. Otherwise the
 // processes have a second to detach. "Another user's" means that semctl may not signal the process. The permits are
-// released when the stopped and the awaited processes have exited, but after a success at most zombieTimeout after
-// SIGKILL. The processes that stay run on without a permit.
+// released when the stopped and the awaited processes have exited. The processes that stay run on without a permit.
+//
+// The watched processes keep the permits while any of them works (leftovers.go). A signal for semctl or the end of a
+// permit stops them all. Once they are idle, only those in the command's group are stopped, and the permits are released
+// at most zombieTimeout after SIGKILL.
 //
 // The supervisor cannot act if semctl is stopped or killed, so a second process backs it up. This watchdog
 // (watchdog.go) kills the job when semctl dies. It also kills a job that is still running halfway through the

@@ -17,7 +17,9 @@ func processTable() map[int]process { return nil }
 
 func readProcess(int) (p process, exists bool) { return process{}, false }
 
-func commandName(int) string { return "" }
+func bytesMoved(int) int64 { return 0 }
+
+func inputEnded(int) bool { return false }
 
 func isSetUID(int) bool { return false }
 

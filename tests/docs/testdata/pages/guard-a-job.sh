@@ -22,7 +22,7 @@ check_crontab() {
   restart_server
 }
 
-# check_backup SCRIPT runs the script with a gzip that starts later than semctl would stop a leftover process.
+# check_backup SCRIPT runs the script with a gzip that starts after the script has ended.
 check_backup() {
   printf '#!/bin/sh\necho rows\n' >dump
   chmod +x dump
