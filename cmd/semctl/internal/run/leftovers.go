@@ -59,7 +59,8 @@ func (s *scope) findLeftovers() []leftover {
 type workWatch struct {
 	sampledAt time.Time // zero before the first sample
 	activeAt  time.Time // the time of the first sample, or of the latest that has shown activity
-	total     usage     // of all leftovers, at activeAt
+	total     usage     // of all leftovers, at totalAt
+	totalAt   time.Time // activeAt, or a later sample, so that the ticks of a helper do not add up to activity
 	awaitedAt time.Time // the time of the first sample, or of the latest that has given a reason to wait
 
 	worker process // the latest leftover that was seen to work; its PID is 0 if there was none
@@ -84,6 +85,7 @@ func (w *workWatch) add(now time.Time, leftovers []leftover) {
 		w.activeAt = now
 		w.awaitedAt = now
 		w.total = total
+		w.totalAt = now
 	}
 	w.sampledAt = now
 	if len(leftovers) == 0 {
@@ -92,8 +94,11 @@ func (w *workWatch) add(now time.Time, leftovers []leftover) {
 
 	if total.differsFrom(w.total) {
 		w.activeAt = now
-		w.total = total
 		w.worker = slices.MaxFunc(leftovers, func(a, b leftover) int { return cmp.Compare(a.cpu, b.cpu) }).process
+	}
+	if w.activeAt.Equal(now) || now.Sub(w.totalAt) >= idleTimeout {
+		w.total = total
+		w.totalAt = now
 	}
 
 	idle := now.Sub(w.activeAt)

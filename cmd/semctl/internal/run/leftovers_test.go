@@ -47,6 +47,9 @@ func TestWaitForLeftoversLastsWhileTheyWork(t *testing.T) {
 		"a helper with ended input": {besideHelper(writer, until(never)), writerTimeout, 2},
 		"timeout":                   {besideHelper(timeout, until(30*time.Minute)), 30 * time.Minute, 2},
 
+		"a helper with ended input that ticks": {func(age time.Duration) []leftover {
+			return []leftover{{process: process{pid: 2, cpu: age / 200}, inputEnded: true}}
+		}, writerTimeout, 2},
 		"one timeout after another": {besideHelper(timeout, func(age time.Duration) bool {
 			return age < time.Minute && age != 30*time.Second
 		}), time.Minute, 2},
