@@ -147,7 +147,9 @@ func TestChartHasAlertsOfItsOwnRelease(t *testing.T) {
 			t.Errorf("%s: present is %v, want the opposite", alert[1], disabled)
 		}
 	}
-	if got, want := strings.Count(groups, `{job=\"test/semserver\"`), strings.Count(groups, "semserver_"); got != want {
+	// A query in an annotation takes the job from its alert.
+	got := strings.Count(groups, `{job=\"test/semserver\"`) + strings.Count(groups, "{job=%q}")
+	if want := strings.Count(groups, "semserver_"); got != want {
 		t.Errorf("%d of %d metrics are restricted to the release", got, want)
 	}
 	if !strings.Contains(text, `targetLabel: job, replacement: "test/semserver"`) {

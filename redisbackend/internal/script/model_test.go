@@ -114,7 +114,7 @@ type coverage map[string]bool
 
 // notCompared lists the fields that the comparison leaves out.
 var notCompared = []string{
-	"Group", "HasGroup", "Groups", "GroupLimit", "GroupRate", "GroupBudget", // Redis mode has no groups
+	"Group", "HasGroup", "Groups", "OnlyGroups", "GroupLimit", "GroupRate", "GroupBudget", // Redis mode has no groups
 	"User", "Async", "GeneratedHolder", // the library never sees them
 	"Cursor", // cursors differ between the modes
 }
