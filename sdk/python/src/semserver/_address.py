@@ -164,6 +164,6 @@ def find_login(username: str | None, password: str | None, password_file: StrPat
 
 
 def _is_path(text: StrPath) -> bool:
-    """Report whether text, or its first folder, exists. Otherwise it may be the password, given in place of its file."""
+    """Report whether text, or its first folder, exists. Otherwise it may be the password itself."""
     folders = PurePath(text).parents[:-1]  # without the root or "."
     return os.path.exists(folders[-1] if folders else text)
