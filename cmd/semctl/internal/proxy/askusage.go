@@ -24,10 +24,22 @@ const (
 	maxModels = 1024
 )
 
-// mayNeedUsageOption reports whether r may be a request for a stream that reports its usage only on demand.
+// mayNeedUsageOption reports whether r may be a request for a stream that reports its usage only on demand, and may be edited.
 func (s *sender) mayNeedUsageOption(r *http.Request) bool {
 	path := strings.ToLower(strings.TrimRight(r.URL.Path, "/"))
-	return s.config.CostFromUsage && isPost(r) && strings.HasSuffix(path, "/completions")
+	return s.config.CostFromUsage && isPost(r) && strings.HasSuffix(path, "/completions") && !isSigned(r)
+}
+
+// isSigned reports whether r has a digest or a signature that any edit of its body could break.
+func isSigned(r *http.Request) bool {
+	for _, name := range []string{"Content-Digest", "Repr-Digest", "Digest", "Content-Md5", "X-Amz-Content-Sha256", "Signature"} {
+		_, inHeader := r.Header[name]
+		_, inTrailer := r.Trailer[name]
+		if inHeader || inTrailer {
+			return true
+		}
+	}
+	return strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-")
 }
 
 // sendCompletion sends a request for an OpenAI completion. If that streams, it asks for the usage on the caller's behalf.

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/semserver/semserver/client"
 )
 
 const (
@@ -111,6 +113,37 @@ func TestStreamIsChargedItsUsageAlthoughTheCallerHasNotAskedForIt(t *testing.T) 
 
 func TestBodyIsUnchangedWithoutCostFromUsage(t *testing.T) {
 	start(t, describe).post(chatPath, chat("m")).want(http.StatusOK, chat("m"))
+}
+
+func TestSignedBodyIsUnchanged(t *testing.T) {
+	v := &vendor{}
+	f := start(t, v.serve, withUsage, withFullBuffer)
+	must(f.client.Resize(t.Context(), "s", 100, client.Settings{})) // a request that had to wait would get a 429
+	large := `{"messages":"` + strings.Repeat("the ", 100_000) + `"}`
+
+	for header, isSigned := range map[string]bool{
+		"Content-Digest: sha-256=:x:":                  true,
+		"Repr-Digest: sha-256=:x:":                     true,
+		"Digest: sha-256=x":                            true,
+		"Content-MD5: x":                               true,
+		"x-amz-content-sha256: x":                      true,
+		"Signature: sig=:x:":                           true,
+		"Authorization: AWS4-HMAC-SHA256 Credential=x": true,
+		"Authorization: Bearer AWS4-x":                 false,
+	} {
+		for _, body := range []string{chat("m"), large} {
+			f.post(chatPath, body, header).want(http.StatusOK, "")
+			if got := v.takeBodies(); slices.Equal(got, []string{body}) != isSigned {
+				t.Errorf("with %s, the upstream got %.100q", header, got)
+			}
+		}
+	}
+
+	c := f.send("POST "+chatPath, "Transfer-Encoding: chunked", "Trailer: Content-Digest")
+	c.write(fmt.Sprintf("%x\r\n%s\r\n0\r\nContent-Digest: sha-256=:x:\r\n\r\n", len(chat("m")), chat("m"))).want(http.StatusOK, "")
+	if got := v.takeBodies(); !slices.Equal(got, []string{chat("m")}) {
+		t.Errorf("with a digest in the trailer, the upstream got %q", got)
+	}
 }
 
 func TestEditedStreamPassesUnbuffered(t *testing.T) {
