@@ -122,7 +122,7 @@ func (a *asker) endMember(delimiter byte) {
 	key, value := decodeMember(a.member)
 	switch key {
 	case "stream":
-		a.streams = string(value) != "false" && string(value) != "null" // some servers take 1 or "true" for true
+		a.streams = string(value) == "true" // with another value, the request may be for an API that only has a similar path
 	case "model":
 		a.model = string(value)
 	case "stream_options":

@@ -26,9 +26,9 @@ func TestAskAddsTheOptionOnlyToAStream(t *testing.T) {
 	const same = ""
 	for body, want := range map[string]string{
 		`{"stream":true}`: `{"stream":true,` + option + `}`,
-		" {\n \"stream\" : 1 ,\n \"n\": 1e400\n}\n": " {\n \"stream\" : 1 ,\n \"n\": 1e400\n," + option + "}\n",
-		`{"str\u0065am":true,` + long + `}`:         `{"str\u0065am":true,` + long + `,` + option + `}`,
-		`{` + long + `,"stream":true}`:              `{` + long + `,"stream":true,` + option + `}`,
+		" {\n \"stream\" : true ,\n \"n\": 1e400\n}\n": " {\n \"stream\" : true ,\n \"n\": 1e400\n," + option + "}\n",
+		`{"str\u0065am":true,` + long + `}`:            `{"str\u0065am":true,` + long + `,` + option + `}`,
+		`{` + long + `,"stream":true}`:                 `{` + long + `,"stream":true,` + option + `}`,
 
 		`{"stream_options":null,"stream":true}`:                    `{"stream":true,` + option + `}`,
 		`{"stream":true,"stream_options":{"include_usage":false}}`: `{"stream":true,` + option + `}`,
@@ -37,6 +37,8 @@ func TestAskAddsTheOptionOnlyToAStream(t *testing.T) {
 		`{"stream":true, "stream_options": {"include_usage": true}}`: same,
 		`{"stream":true,"stream_options":"invalid"}`:                 same,
 		`{"stream":true,"stream":false}`:                             same,
+		`{"stream":"math"}`:                                          same,
+		`{"stream":1}`:                                               same,
 		`{"stream":null}`:                                            same,
 		`{"Stream":true,"tools":[{"stream":true}]}`:                  same,
 		`{"stream":true,"cut`:                                        same,
