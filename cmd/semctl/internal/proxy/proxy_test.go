@@ -708,6 +708,28 @@ func TestPermitLostInAnOutageIsReleasedOnlyIfTheUpstreamStops(t *testing.T) {
 	})
 }
 
+func TestLowerMaxHoldQuarantinesThePermitUnlessTheUpstreamStops(t *testing.T) {
+	for field, hangUpTimeout := range map[string]time.Duration{"quarantined": time.Hour, "releases": 0} {
+		t.Run(field, func(t *testing.T) {
+			arrived := make(chan struct{})
+			f := start(t, func(_ http.ResponseWriter, r *http.Request) {
+				close(arrived)
+				<-r.Context().Done()
+			}, func(c *Config) {
+				c.Limits[0].Options = []client.Option{client.Lease(3 * time.Second)}
+				c.HangUpTimeout = hangUpTimeout
+			})
+			c := f.send("GET /")
+			<-arrived
+
+			lower := client.Settings{MaxHold: new(100 * time.Millisecond), Quarantine: new(time.Hour)}
+			must(f.client.Resize(t.Context(), "s", 1, lower))
+			c.want(http.StatusServiceUnavailable, "")
+			f.await(field, 1)
+		})
+	}
+}
+
 // stalledUpstream returns an upstream that never finishes its TLS handshake. It closes begun when the only one begins.
 func stalledUpstream(t *testing.T, begun chan<- struct{}) *url.URL {
 	server := httptest.NewUnstartedServer(nil)
