@@ -104,7 +104,7 @@ func (s *sender) sendCompletion(r *http.Request, body *bodyCopy) (*http.Response
 func (s *sender) sendWithoutOption(r *http.Request, body *bodyCopy, id modelID) (*http.Response, error) {
 	exchangeOf(r).meter.connected.Store(false) // a rejected request costs nothing
 
-	resp, err := s.send(r, body, s.roundTripOnNewConn)
+	resp, err := s.sendAgain(r, body)
 	if err == nil && isStream(resp) {
 		s.models.noteRejection(id)
 		s.warnings.Warn("the upstream rejects stream_options.include_usage, so a stream that reports no usage costs its estimate")

@@ -123,7 +123,7 @@ func (s *sender) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body == nil {
 		resp, err := s.send(r, nil, s.pool.RoundTrip)
 		if errors.Is(err, errRepeatable) {
-			return s.send(r, nil, s.roundTripOnNewConn)
+			return s.sendAgain(r, nil)
 		}
 		return resp, err
 	}
@@ -165,9 +165,29 @@ func (s *sender) send(r *http.Request, body *bodyCopy, roundTrip func(*http.Requ
 		select {
 		case <-time.After(time.Duration(refusals) * refusalDelay):
 		case <-r.Context().Done():
-			return nil, context.Cause(r.Context())
+		}
+		if err := checkCaller(r); err != nil {
+			return nil, err
 		}
 	}
+}
+
+// sendAgain sends a request that the upstream has already seen.
+func (s *sender) sendAgain(r *http.Request, body *bodyCopy) (*http.Response, error) {
+	if err := checkCaller(r); err != nil {
+		return nil, err
+	}
+	return s.send(r, body, s.roundTripOnNewConn)
+}
+
+// checkCaller returns an error if a request is canceled, or its caller has left. A request outlives its caller only to cover
+// work that has begun, so a repeat must not start more.
+func checkCaller(r *http.Request) error {
+	hangUp := exchangeOf(r).hangUp
+	if hangUp != nil { // an exempt request ends with its caller anyway
+		hangUp.cancelIfCallerLeft()
+	}
+	return context.Cause(r.Context())
 }
 
 // roundTripOnNewConn sends a request on a connection of its own, which ends with the response. It repeats nothing.

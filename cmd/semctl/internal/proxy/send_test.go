@@ -1,11 +1,13 @@
 package proxy
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -16,6 +18,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/semserver/semserver/internal/loglimit"
 )
 
 // reaction is what a scripted HTTP/2 upstream does with a request.
@@ -261,6 +265,58 @@ func TestDroppedRequestIsRepeatedOnceOnANewConnection(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestNothingIsRepeatedForACallerThatHasLeft(t *testing.T) {
+	// sendForNobody sends a request whose caller has hung up just after the forwarding began.
+	sendForNobody := func(t *testing.T, useUpstream func(*Config), method string, body io.Reader) {
+		config := &Config{CostFromUsage: true}
+		useUpstream(config)
+		s := newSender(config, loglimit.New(slog.New(slog.DiscardHandler), time.Minute))
+		defer s.pool.CloseIdleConnections()
+
+		caller, hangUp := context.WithCancel(t.Context())
+		hangUp()
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		ctx = context.WithValue(ctx, exchangeKey{}, &exchange{hangUp: &hangUpWatch{caller: caller, cancel: cancel}})
+
+		r := must(http.NewRequestWithContext(ctx, method, config.Upstream.String()+chatPath, body))
+		r.GetBody = nil // as in a request that a server has received
+		resp, err := s.RoundTrip(r)
+		if err == nil {
+			resp.Body.Close()
+		}
+		if ctx.Err() == nil {
+			t.Error("the request was not canceled, so it would count as a failure of the upstream")
+		}
+	}
+
+	for name, test := range map[string]struct {
+		method string
+		body   io.Reader
+		first  reaction
+	}{
+		"refused": {http.MethodPost, strings.NewReader("body"), goAway},
+		"dropped": {http.MethodGet, nil, protocolError},
+	} {
+		t.Run(name, func(t *testing.T) {
+			upstream := &scriptedHTTP2{script: []reaction{test.first, echoBody}}
+			sendForNobody(t, upstream.start(t), test.method, test.body)
+			if got := upstream.requests.Load(); got != 1 {
+				t.Errorf("the upstream got %d requests", got)
+			}
+		})
+	}
+	t.Run("rejected", func(t *testing.T) {
+		v := &vendor{rejection: http.StatusBadRequest}
+		server := httptest.NewTLSServer(http.HandlerFunc(v.serve))
+		defer server.Close()
+		sendForNobody(t, useTLSUpstream(server), http.MethodPost, strings.NewReader(chat("strict")))
+		if got := v.takeBodies(); len(got) != 1 {
+			t.Errorf("the upstream got %q", got)
+		}
+	})
 }
 
 func TestCopiesShareTheirMemoryAndExpire(t *testing.T) {
