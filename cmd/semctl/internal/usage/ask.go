@@ -15,6 +15,7 @@ const (
 	MaxGrowth = len(",") + len(option)
 
 	// maxMemberBytes limits the members of a request that Ask decodes. Longer ones, such as the messages, only pass through.
+	// White space outside strings does not count, or a caller could hide "stream" with it.
 	maxMemberBytes = 1 << 10
 
 	// maxReadBytes limits the edited bytes that Ask holds. The HTTP/2 transport reads up to 512 KiB at once.
@@ -25,7 +26,8 @@ const (
 // Without that option, a stream reports no usage. Ask needs little memory, because it edits the body as it is read.
 //
 // Just before the end of a body that lacks the option, Ask calls allow, and adds the option only if that returns true.
-// It may move stream_options to the end in any case. It appends spaces until the result has minLength bytes.
+// It may move stream_options to the end, and shorten long white space, in any case.
+// It appends spaces until the result has minLength bytes.
 func Ask(body io.Reader, minLength int64, allow func(model string) bool) io.Reader {
 	return &asker{body: body, missing: minLength, allow: allow}
 }
@@ -43,8 +45,9 @@ type asker struct {
 	escaped  bool // the previous byte of the string began an escape
 	closed   bool // the object has ended
 
-	// Invariant: member is empty if tooLong is set, and has at most maxMemberBytes.
+	// Invariant: member is empty if tooLong is set, and has at most maxMemberBytes besides its spaces.
 	member  []byte // the current one so far, which is held back
+	spaces  int    // bytes of member that are white space outside strings
 	tooLong bool
 
 	streams bool
@@ -84,6 +87,10 @@ func (a *asker) scan(p []byte) {
 			a.escaped = c == '\\' && !a.escaped
 		case c == '"':
 			a.inString = true
+		case a.depth > 0 && isSpace(c):
+			a.extendMember(p[start:i])
+			a.addSpace(c)
+			start = i + 1
 		case a.depth == 0 && c == '{':
 			a.depth++
 			a.out.Write(p[start : i+1])
@@ -107,15 +114,30 @@ func (a *asker) scan(p []byte) {
 }
 
 func (a *asker) extendMember(p []byte) {
-	if !a.tooLong && len(a.member)+len(p) <= maxMemberBytes {
+	if !a.tooLong && len(a.member)-a.spaces+len(p) <= maxMemberBytes {
 		a.member = append(a.member, p...)
 		return
 	}
 	a.out.Write(a.member)
 	a.out.Write(p)
 	a.member = a.member[:0]
+	a.spaces = 0
 	a.tooLong = true
 }
+
+// addSpace handles white space outside strings. To limit the memory, a member that has much keeps only one byte of each
+// further run, which still separates the tokens.
+func (a *asker) addSpace(c byte) {
+	switch {
+	case a.tooLong:
+		a.out.WriteByte(c)
+	case a.spaces < maxMemberBytes || !isSpace(a.member[len(a.member)-1]):
+		a.member = append(a.member, c)
+		a.spaces++
+	}
+}
+
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
 // endMember handles the comma or the brace that follows a member.
 func (a *asker) endMember(delimiter byte) {
@@ -134,6 +156,7 @@ func (a *asker) endMember(delimiter byte) {
 		a.out.Write(a.member)
 	}
 	a.member = a.member[:0]
+	a.spaces = 0
 	a.tooLong = false
 
 	if delimiter == ',' {

@@ -52,6 +52,21 @@ func TestAskAddsTheOptionOnlyToAStream(t *testing.T) {
 	}
 }
 
+func TestWhiteSpaceDoesNotHideAMember(t *testing.T) {
+	gap := strings.Repeat(" \t\r\n", maxMemberBytes)
+	kept := gap[:maxMemberBytes]
+	text := `"text":"` + strings.Repeat(" ", 4*maxMemberBytes) + `"`
+	for body, want := range map[string]string{
+		`{"stream":` + gap + `true}`:                       `{"stream":` + kept + `true,` + option + `}`,
+		`{` + gap + `"stream"` + gap + `:true` + gap + `}`: `{` + kept + `"stream" :true ,` + option + `}`,
+		`{"stream":true,"stream_options":{` + gap + `}}`:   `{"stream":true,` + option + `}`,
+		`{"stream":true,` + text + gap + `}`:               `{"stream":true,` + text + gap + `,` + option + `}`,
+		`{"stream":` + gap + `tr ue}`:                      `{"stream":` + kept + `tr ue}`,
+	} {
+		wantFiltered(t, func(r io.Reader) io.Reader { return Ask(r, 0, always) }, body, want)
+	}
+}
+
 // FuzzAskChangesNothingElse also checks that the result has the promised length.
 func FuzzAskChangesNothingElse(f *testing.F) {
 	f.Add(`{"stream_options":{"a":"<"},"stream":true,"b":[{"c":"\\"}]}`)
