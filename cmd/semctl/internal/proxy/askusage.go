@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -55,10 +56,12 @@ func (s *sender) sendCompletion(r *http.Request, body *bodyCopy) (*http.Response
 	}
 
 	// The transport reads the body, and so calls allow, on its own goroutine.
-	var asked atomic.Pointer[modelID]
-	allow := func(model string) bool {
-		id := s.models.id(r.URL.Path, model)
-		if asked.Load() == nil && !s.models.rejects(id) {
+	var asked atomic.Pointer[completionID]
+	allow := func(request usage.Request) bool {
+		id := completionID{model: s.models.id(r.URL.Path, request.Model)}
+		id.body = s.bodies.id(r.URL.Path, strconv.FormatUint(request.Digest, 16))
+		isRetry := !isWhole && s.bodies.rejects(id.body) && !s.models.accepts(id.model)
+		if asked.Load() == nil && !s.models.rejects(id.model) && !isRetry {
 			asked.Store(&id)
 		}
 		return asked.Load() != nil
@@ -91,10 +94,14 @@ func (s *sender) sendCompletion(r *http.Request, body *bodyCopy) (*http.Response
 	isRejected := resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusUnprocessableEntity
 	if isRejected && isWhole {
 		_ = resp.Body.Close() // the next response takes its place
-		return s.sendWithoutOption(r, body, *id)
+		return s.sendWithoutOption(r, body, id.model)
+	}
+	if isRejected {
+		// Only the caller can repeat this body. Its retry proves nothing about the model, because the headers may differ.
+		s.bodies.noteRejection(id.body)
 	}
 	if isStream(resp) {
-		s.models.noteAcceptance(*id)
+		s.models.noteAcceptance(id.model)
 		exchangeOf(r).meter.askedForUsage = true
 	}
 	return resp, nil
@@ -143,6 +150,9 @@ func hideUsage(resp *http.Response) {
 // modelID is the hash of a model's name and of its path, where Azure has the name.
 type modelID uint64
 
+// completionID has the keys of a request in sender.models and sender.bodies.
+type completionID struct{ model, body modelID }
+
 // modelRecord remembers which models reject the option. One upstream can serve the models of several vendors, and one caller's
 // choice must not stop the charging of all others. It is safe for concurrent use.
 type modelRecord struct {
@@ -169,6 +179,12 @@ func (m *modelRecord) rejects(id modelID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return time.Since(m.verdicts[id].rejectedAt) < rejectionMemory
+}
+
+func (m *modelRecord) accepts(id modelID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.verdicts[id].accepted
 }
 
 func (m *modelRecord) noteAcceptance(id modelID) { m.note(id, verdict{accepted: true}) }

@@ -202,6 +202,46 @@ func TestVendorThatRejectsTheOptionGetsTheCallersOwnBody(t *testing.T) {
 	}
 }
 
+func TestRetryOfARejectedBodyWithoutACopySucceeds(t *testing.T) {
+	v := &vendor{rejection: http.StatusUnprocessableEntity}
+	f := start(t, v.serve, withUsage, withFullBuffer)
+	must(f.client.Resize(t.Context(), "s", 100, client.Settings{})) // a request that had to wait would get a 429
+	large := func(model, word string) string {
+		return fmt.Sprintf(`{"model":%q,"messages":%q,"stream":true}`, model, strings.Repeat(word, 100_000))
+	}
+
+	// One body decides nothing about another.
+	for _, word := range []string{"one ", "two "} {
+		f.post(chatPath, large("strict", word)).want(v.rejection, "rejected with option: true")
+		f.post(chatPath, large("strict", word)).want(http.StatusOK, firstChunk+lastChunk)
+	}
+
+	// A body that has room for a copy settles it for the model.
+	f.post(chatPath, chat("strict")).want(http.StatusOK, firstChunk+lastChunk)
+	f.post(chatPath, large("strict", "new ")).want(http.StatusOK, firstChunk+lastChunk)
+}
+
+func TestProvokedRejectionDoesNotAvoidTheCharge(t *testing.T) {
+	v := &vendor{}
+	f := start(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.RawQuery == "" {
+			v.serve(w, r)
+			return
+		}
+		io.Copy(io.Discard, r.Body)
+		http.Error(w, "bad query", http.StatusBadRequest)
+	}, withEstimate, withUsage, withFullBuffer)
+	f.setBudget(50_000)
+	large := `{"model":"m","stream":true,"messages":"` + strings.Repeat("the ", 100_000) + `"}`
+
+	f.post(chatPath+"?bad", large).want(http.StatusBadRequest, "bad query")
+	f.wantCost(1, 0)
+	f.post(chatPath, chat("m")).want(http.StatusOK, lastChunk)
+	f.wantCost(2, 42)
+	f.post(chatPath, large).want(http.StatusOK, lastChunk)
+	f.wantCost(3, 2*42)
+}
+
 func TestOneRejectionCannotEndTheChargingForGood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		models := newModelRecord()

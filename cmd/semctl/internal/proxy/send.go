@@ -50,6 +50,7 @@ type sender struct {
 	pool     *http.Transport
 	copies   *copyAccount
 	models   *modelRecord
+	bodies   *modelRecord // the rejected ones that had no copy; apart, so that they cannot crowd out the models
 
 	buffers bufferPool
 }
@@ -61,6 +62,7 @@ func newSender(config *Config, warnings *loglimit.Limiter) *sender {
 		pool:     newTransport(config),
 		copies:   newCopyAccount(config.MaxBufferBytes),
 		models:   newModelRecord(),
+		bodies:   newModelRecord(),
 	}
 
 	// The transport calls Proxy whenever it looks for a connection, except for an open one with HTTP/2. No other hook can

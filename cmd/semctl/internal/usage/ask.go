@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"hash/maphash"
 	"io"
 	"slices"
 )
@@ -22,20 +23,31 @@ const (
 	maxReadBytes = 16 << 10
 )
 
+// digestSeed is random, so that callers cannot construct two bodies with one digest.
+var digestSeed = maphash.MakeSeed() //nolint:gochecknoglobals // never changes
+
+// Request describes a body that lacks the option.
+type Request struct {
+	Model  string
+	Digest uint64 // the same for equal bodies, within one process
+}
+
 // Ask returns the JSON body of a request for an OpenAI completion, with stream_options.include_usage set if it streams.
 // Without that option, a stream reports no usage. Ask needs little memory, because it edits the body as it is read.
 //
 // Just before the end of a body that lacks the option, Ask calls allow, and adds the option only if that returns true.
 // It may move stream_options to the end, and shorten long white space, in any case.
 // It appends spaces until the result has minLength bytes.
-func Ask(body io.Reader, minLength int64, allow func(model string) bool) io.Reader {
-	return &asker{body: body, missing: minLength, allow: allow}
+func Ask(body io.Reader, minLength int64, allow func(Request) bool) io.Reader {
+	a := &asker{body: body, missing: minLength, allow: allow}
+	a.digest.SetSeed(digestSeed)
+	return a
 }
 
 // asker follows the members of the top-level object. A member is a key with its value, and without the comma.
 type asker struct {
 	body    io.Reader
-	allow   func(model string) bool
+	allow   func(Request) bool
 	missing int64        // bytes until minLength
 	out     bytes.Buffer // edited, but not yet read
 	err     error        // with which body has ended
@@ -50,6 +62,7 @@ type asker struct {
 	spaces  int    // bytes of member that are white space outside strings
 	tooLong bool
 
+	digest  maphash.Hash // of the body, up to the end of the object
 	streams bool
 	model   string
 	options []byte // the member stream_options, which is held back because "stream" can follow it; nil without one
@@ -97,6 +110,9 @@ func (a *asker) scan(p []byte) {
 			start = i + 1
 		case a.depth == 1 && (c == ',' || c == '}'):
 			a.extendMember(p[start:i])
+			if c == '}' {
+				_, _ = a.digest.Write(p[:i]) // it cannot fail
+			}
 			a.endMember(c)
 			start = i + 1
 		case c == '{' || c == '[':
@@ -106,6 +122,9 @@ func (a *asker) scan(p []byte) {
 		}
 	}
 
+	if !a.closed {
+		_, _ = a.digest.Write(p) // it cannot fail
+	}
 	if a.depth == 0 || a.closed {
 		a.out.Write(p[start:])
 		return
@@ -181,7 +200,7 @@ func (a *asker) finalOptions() []byte {
 		return a.options
 	}
 	edited := withOption(a.options)
-	if edited == nil || !a.allow(a.model) {
+	if edited == nil || !a.allow(Request{Model: a.model, Digest: a.digest.Sum64()}) {
 		return a.options
 	}
 	return edited

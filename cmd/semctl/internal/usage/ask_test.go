@@ -9,7 +9,7 @@ import (
 	"testing/iotest"
 )
 
-func always(string) bool { return true }
+func always(Request) bool { return true }
 
 // wantFiltered checks what a filter makes of a text that arrives at once, and byte by byte.
 func wantFiltered(t *testing.T, filter func(io.Reader) io.Reader, text, want string) {
