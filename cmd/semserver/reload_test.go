@@ -55,8 +55,13 @@ func TestReloadOfAnInvalidFileChangesNothing(t *testing.T) {
 
 func TestReloadOfAnEmptyFileKeepsTheTemplates(t *testing.T) {
 	file := writeFile(t, "# generated")
-	a := mustStart(t, "--config="+file+" --data-dir="+t.TempDir())
-	defer a.shutdown()
+	running := mustStart(t, "--data-dir="+t.TempDir())
+	defer running.shutdown()
+
+	// reloadWith replaces the logger, which the goroutines of a running app read.
+	cfg, _ := mustLoad(t, "--config="+file)
+	a := newApp(cfg)
+	a.server = running.server
 
 	const templates = "semaphores: [{match: a, capacity: 2}]"
 	reloadWith(t, a, file, templates, "changed=[semaphores]")
