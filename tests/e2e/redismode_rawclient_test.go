@@ -154,7 +154,21 @@ func TestRedisModeRepairsABusySemaphoreOnce(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
 	servers := redismode.StartServers(t, 2, r.URL(), "--reconcile-every", "100ms", "--reconcile-grace", "400ms")
-	l := startRawJobs(t, r, servers, 0)
+
+	// The jobs take their permits atomically. On a busy machine, they would otherwise stall too often for any verdict.
+	const take = "if redis.call('RPOP', KEYS[1]) then return redis.call('ZADD', KEYS[2], 'inf', ARGV[1]) end"
+	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 4})
+	for i := range 4 {
+		raw := redismode.DialRaw(t, r)
+		l.Loop(fmt.Sprint("raw", i), func(holder string) error {
+			taken, err := raw.Do("EVAL", take, 2, raw.Permits, "sem:k:holders", holder)
+			time.Sleep(20 * time.Millisecond)
+			if taken == nil {
+				return err
+			}
+			return raw.Return(holder)
+		})
+	}
 	r.MustDo(t, "BRPOP", "sem:k:permits", 0)
 
 	c := servers[0].Dial()
