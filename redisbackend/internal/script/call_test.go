@@ -479,6 +479,70 @@ func TestHoldersAreListedOnceAtAnySize(t *testing.T) {
 	}
 }
 
+// listAll returns the sorted holders of a whole listing, and its number of pages.
+func (s *server) listAll(count int) (holders []string, pages int) {
+	for cursor := uint64(0); pages == 0 || cursor != 0; pages++ {
+		page := s.complete(semaphore.Holders{Cursor: cursor, Count: count})[0].Value.(*semaphore.HolderPage)
+		for _, row := range page.Rows {
+			holders = append(holders, row.Holder)
+		}
+		cursor = page.Next
+	}
+	slices.Sort(holders)
+	return holders, pages
+}
+
+func TestListingSkipsExtraPermits(t *testing.T) {
+	for _, tt := range []struct {
+		holders, permits int
+		together         int // grants with the same score
+	}{
+		{100, 200, 1}, {100, 200, 7}, {100, 200, 100}, {500, 2, 1}, {500, 5, 1}, {500, 8, 3}, {700, 20, 9},
+	} {
+		t.Run(fmt.Sprint(tt), func(t *testing.T) {
+			a, _ := setup(t, int64(tt.holders*tt.permits))
+
+			// The first two names sort before and directly after the extra permits.
+			want := []string{"\x00a", internalPrefix + "+1:x"}
+			for len(want) < tt.holders {
+				want = append(want, fmt.Sprint(len(want)))
+			}
+			for holders := range slices.Chunk(want, tt.together) {
+				var requests []any
+				for _, holder := range holders {
+					requests = append(requests, semaphore.Acquire{Holder: holder, Permits: int64(tt.permits)})
+				}
+				a.complete(requests...)
+				a.advance(time.Millisecond)
+			}
+			wantListing := func() (pages int) {
+				t.Helper()
+				got, pages := a.listAll(semaphore.MaxCount)
+				a.equal(got, slices.Sorted(slices.Values(want)))
+				return pages
+			}
+
+			a.meterWork()
+			a.equal(wantListing(), 1)
+			a.wantWorkAtMost(int64(40 * tt.holders))
+
+			// A raw client releases a grant, and another takes the permit, which leaves the totals as they were.
+			a.raw("ZREM", "k:holders", "2")
+			a.raw("ZADD", "k:holders", a.now.Add(time.Second).UnixMilli(), "raw")
+			want[2] = "raw"
+			if pages := wantListing(); tt.holders <= 500 {
+				a.equal(pages, 1)
+			}
+
+			a.raw("DEL", "k:grants")
+			a.equal(a.complete(semaphore.Inspect{})[0].Value.(*semaphore.Info).Recovery > 0, true)
+			if pages := wantListing(); tt.holders <= 500 {
+				a.equal(pages, 1)
+			}
+		})
+	}
+}
+
 func TestListingMissesNoHolderWhileTheSemaphoreGrows(t *testing.T) {
 	for _, size := range []int{700, 9000} {
 		a, _ := setup(t, int64(size))

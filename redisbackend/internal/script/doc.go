@@ -38,7 +38,7 @@
 //	grants      grants, leases, issuer, repair, recovery
 //	the queue   waiters, servers, queue
 //	upkeep      lifecycle, housekeeping
-//	operations  acquire, holding, waiting, admin, inspect, restore
+//	operations  acquire, holding, waiting, admin, listing, inspect, restore
 //	entry       main, acl
 //
 // # Changing the Lua

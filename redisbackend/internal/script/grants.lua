@@ -36,6 +36,11 @@ function Grants.parent_of(member)
   return string.match(member, EXTRA_PATTERN)
 end
 
+-- is_extra reports whether a member of Keys.holders is an extra permit. It is faster than parent_of.
+function Grants.is_extra(member)
+  return string.sub(member, 1, #EXTRA_PREFIX) == EXTRA_PREFIX
+end
+
 -- is_quarantined reports whether a member of Keys.holders is a permit in quarantine.
 function Grants.is_quarantined(member)
   return string.sub(Grants.parent_of(member) or member, 1, #QUARANTINE_PREFIX) == QUARANTINE_PREFIX

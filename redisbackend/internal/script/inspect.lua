@@ -3,10 +3,6 @@
 
 local Inspect = {}
 
--- SEM.HOLDERS sorts the holders by token if at most MAX_SORTED permits are held. Its cursor is then the sort key of
--- the next holder. Sorting more would block Redis, so it lists larger semaphores with ZSCAN, and returns that cursor.
-local MAX_SORTED = 500
-
 -- A page ends early once its texts have cost this much, which is about 250 KB. To notice that in time, a page is read
 -- in chunks.
 local MAX_TEXT_WORK = 2500
@@ -20,10 +16,6 @@ local MAX_OVERTAKERS = 100
 
 -- INFO_WORK is the cost of the commands that every SEM.INFO runs.
 local INFO_WORK = 40
-
--- MIN_SORT_KEY tells the two kinds of cursors apart. Tokens are far above it, and the cursors of ZSCAN are below.
-local MIN_SORT_KEY = 2 ^ 32
-local MAX_SORT_KEY = 2 ^ 53
 
 -- first_expiry returns when the first lease in Keys.holders or Keys.leases ends. It reads past up to skipped members
 -- that have no lease.
@@ -130,104 +122,17 @@ local function read_page(read_chunk, cursor, count)
   return page, cursor
 end
 
--- leased_grants returns the grants that clients hold among a list of members.
-local function leased_grants(members)
-  Holders.prefetch(members)
-
-  local grants = {}
-  for _, member in ipairs(members) do
-    if not Grants.parent_of(member) and not Grants.is_quarantined(member) then -- a recovery reads both as raw holders
-      grants[#grants + 1] = Grants.peek(member)
-    end
-  end
-  return grants
-end
-
--- sort_key orders holders by token. Raw holders have no record, and come last, ordered by a hash of their name.
-local function sort_key(member, record)
-  if record then
-    return Record.token(record)
-  end
-  local hash = string.sub(redis.sha1hex(member), 1, 12)
-  return MAX_SORT_KEY - tonumber(hash, 16)
-end
-
--- sorted_reader sorts the holders, and returns a function that reads chunks of them for read_page. It looks at the
--- tokens of all records, but decodes only those that are asked for.
-local function sorted_reader(cursor)
-  local members = redis.call('ZRANGE', Keys.holders, 0, -1)
-  local records = #members > 0 and redis.call('HMGET', Keys.grants, unpack(members)) or {}
-  local has_internal_members = Sem.extra_permits + Sem.quarantined_permits > 0
-
-  local keys = {}
-  local member_by_key = {}
-  local bytes = 0
-  for i, member in ipairs(members) do
-    local is_internal = has_internal_members and (Grants.parent_of(member) or Grants.is_quarantined(member))
-    local key = not is_internal and sort_key(member, records[i])
-    if key and key >= cursor then
-      keys[#keys + 1] = key
-      member_by_key[key] = member
-    end
-    bytes = bytes + #member + #(records[i] or '')
-  end
-  table.sort(keys)
-  Work.spend(Work.BYTE * bytes)
-
-  local done = 0
-  return function(_, count)
-    local chunk = {}
-    for i = 1, math.min(count, #keys - done) do
-      chunk[i] = member_by_key[keys[done + i]]
-    end
-    done = done + #chunk
-    return leased_grants(chunk), keys[done + 1] or 0
-  end
-end
-
-local function scan_chunk(cursor, count)
-  local next_cursor, members_and_scores = unpack(redis.call('ZSCAN', Keys.holders, cursor, 'COUNT', count))
-  local members = {}
-  for i = 1, #members_and_scores, 2 do
-    members[#members + 1] = members_and_scores[i]
-  end
-  return leased_grants(members), tonumber(next_cursor)
-end
-
--- can_sort reports whether the page at a cursor is sorted.
-local function can_sort(cursor)
-  if cursor == 0 then
-    return Permits.held <= MAX_SORTED
-  end
-  -- Switching to a scan restarts the listing, so the later pages of a sorted listing tolerate twice as many permits.
-  return cursor >= MIN_SORT_KEY and Permits.held <= 2 * MAX_SORTED
-end
-
--- holder_page returns about count grants, and the cursor of the next page, or 0.
-local function holder_page(cursor, count)
-  if can_sort(cursor) then
-    return read_page(sorted_reader(cursor), cursor, count)
-  end
-  if cursor >= MIN_SORT_KEY then
-    return read_page(scan_chunk, 0, count)
-  end
-  return read_page(scan_chunk, cursor, count)
-end
-
 -- holders takes cursor, count and with_slots.
 function Inspect.holders(request)
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
   end
-  local work = Work.RECORD * math.min(request.count, Permits.held)
-  if can_sort(request.cursor) then
-    work = work + Work.GLANCE * Permits.held
-  end
-  if not begin(work) then
+  if not begin(Listing.work(request.cursor, request.count)) then
     return 'deferred'
   end
 
-  local grants, next_cursor = holder_page(request.cursor, request.count)
+  local reader, is_sorted = Listing.reader(request.cursor)
+  local grants, next_cursor = read_page(reader, request.cursor, request.count)
   local rows = {}
   for i, grant in ipairs(grants) do
     rows[i] = {
@@ -245,7 +150,7 @@ function Inspect.holders(request)
       rows[i].packed_slots = cmsgpack.pack(grant.slot) .. grant.more_slots
     end
   end
-  return 'holders', {rows = rows, next_cursor = next_cursor, unordered = not can_sort(request.cursor)}
+  return 'holders', {rows = rows, next_cursor = next_cursor, unordered = not is_sorted}
 end
 
 -- waiters takes cursor and count. The cursor is a sort key.

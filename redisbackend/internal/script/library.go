@@ -26,7 +26,7 @@ const modules = `
 	grants leases issuer repair recovery
 	waiters servers queue
 	lifecycle housekeeping
-	acquire holding waiting admin inspect restore`
+	acquire holding waiting admin listing inspect restore`
 
 // entryPoints lists the Lua files that register functions with Redis.
 const entryPoints = "main acl"

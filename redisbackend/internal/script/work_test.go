@@ -166,6 +166,16 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 			a.complete(repeated(semaphore.Holders{Count: semaphore.MaxCount})[:20]...)
 			a.complete(repeated(semaphore.Inspect{})...)
 		}},
+		{"listings of many large grants", func(a, _ *server) {
+			a.complete(resize(5 * many))
+			for i := range 500 {
+				a.complete(semaphore.Acquire{Holder: fmt.Sprint(i), Permits: 5 * many / 500})
+				a.advance(time.Millisecond)
+			}
+		}, func(a, _ *server) {
+			a.complete(repeated(semaphore.Holders{Count: 1})[:20]...)
+			a.complete(repeated(semaphore.Holders{Count: semaphore.MaxCount})[:20]...)
+		}},
 		{"SEM.INFO with many permits in quarantine", takeAllInLargeGrants, func(a, b *server) {
 			a.do(withQuarantine(time.Hour))
 			expire(a, b)
