@@ -103,7 +103,7 @@ func (c *conn) execBatch() (blocking *session.Wait) {
 		case call.IsPoll:
 			c.writeResults()
 		case call.Request == nil: // dropped by dropStaleRequests
-			c.writeNoPermit(call.Details, semaphore.Reply{})
+			c.writeError(session.ErrClientGone)
 		default:
 			blocking = c.answer(call, replies[0])
 			replies = replies[1:]

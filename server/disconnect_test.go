@@ -7,10 +7,15 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/semserver/semserver/internal/session"
 )
 
 // maxReadAhead is the input that a stream buffers while a command blocks.
 const maxReadAhead = 64 << 10
+
+// clientGone is the reply to an acquire whose client has half-closed the connection.
+var clientGone = "-" + session.ErrClientGone.Error() + "\r\n"
 
 func waysToDisconnect() map[string]func(*client) {
 	return map[string]func(*client){
@@ -37,7 +42,7 @@ func TestDisconnectedWaiterLeavesQueue(t *testing.T) {
 				leave(b)
 				r.waitFor(t, "k", 1, 0)
 				if name == "half-close" {
-					b.want("*-1\r\n")
+					b.want(clientGone)
 					b.readToEOF()
 				}
 			})
@@ -74,7 +79,7 @@ func TestHalfCloseWithFullReadBufferLosesNoReply(t *testing.T) {
 		b.raw(strings.Repeat(request("PING"), pings))
 		unwrap(b.Conn).(interface{ CloseWrite() error }).CloseWrite()
 
-		b.want("*-1\r\n")
+		b.want(clientGone)
 		if got := strings.Count(b.readToEOF(), "+PONG\r\n"); got != pings {
 			t.Errorf("got %d replies, want %d", got, pings)
 		}

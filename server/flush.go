@@ -6,15 +6,12 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/internal/session"
-	"github.com/semserver/semserver/semaphore"
 )
 
 // unsentGrant is a grant whose reply is still in the write buffer.
 type unsentGrant struct {
 	session.Grant
 	start, end int // offsets of the reply
-	resp3      bool
-	details    bool // the request had DETAILS
 }
 
 // flush writes the buffered replies, and revokes the grants that cannot reach the client. If the write fails,
@@ -48,26 +45,17 @@ func (c *conn) flush() {
 	}
 }
 
-// takeBackUnsent revokes the buffered grants, and replaces each by a refusal, or by UNCERTAIN if it may still be held.
+// takeBackUnsent revokes the buffered grants, and replaces each by an error.
 func (c *conn) takeBackUnsent() {
 	grants := make([]session.Grant, len(c.unsent))
 	for i, u := range c.unsent {
 		grants[i] = u.Grant
 	}
-	errs := c.session.TakeBack(grants...)
-
-	defer c.out.SetRESP3(c.out.RESP3())
+	errs := c.session.TakeBack(session.ErrClientGone, grants...)
 
 	// Replace the last grant first, so that the offsets of the earlier ones stay valid.
 	for i, u := range slices.Backward(c.unsent) {
-		c.out.SetRESP3(u.resp3)
-		reply := c.out.Aside(func() {
-			if errs[i] != nil {
-				c.writeError(errs[i])
-			} else {
-				c.writeNoPermit(u.details, semaphore.Reply{})
-			}
-		})
+		reply := c.out.Aside(func() { c.writeError(errs[i]) })
 		c.out.Replace(u.start, u.end, reply)
 	}
 	c.unsent = nil

@@ -69,8 +69,8 @@ func TestHalfClosedClientIsRefusedNewGrants(t *testing.T) {
 		b.raw(request("ECHO later")) // must be executed, although peekTLS reads it
 		waysToDisconnect()["half-close"](b)
 		close(block)
-		b.want("+PONG\r\n*-1\r\n*5\r\n$4\r\nheld\r\n:1\r\n:0\r\n:30000\r\n:1\r\n")
-		b.want("*4\r\n$14\r\nretry_after_ms\r\n:0\r\n$11\r\nwait_reason\r\n$4\r\nnone\r\n")
+		b.want("+PONG\r\n" + clientGone + "*5\r\n$4\r\nheld\r\n:1\r\n:0\r\n:30000\r\n:1\r\n")
+		b.want(clientGone)
 		b.want("$1\r\nx\r\n$5\r\nlater\r\n")
 		b.readToEOF()
 		r.waitFor(t, "k", 1, 0)

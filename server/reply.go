@@ -96,13 +96,7 @@ func (c *conn) writeGrant(call *command.Call, g *semaphore.Grant, lease time.Dur
 		if c.unsent == nil {
 			c.unsent = make([]unsentGrant, 0, len(c.batch.calls))
 		}
-		c.unsent = append(c.unsent, unsentGrant{
-			Grant:   session.NewGrant(call, g),
-			start:   start,
-			end:     w.Len(),
-			resp3:   w.RESP3(),
-			details: call.Details,
-		})
+		c.unsent = append(c.unsent, unsentGrant{Grant: session.NewGrant(call, g), start: start, end: w.Len()})
 	}
 }
 

@@ -44,6 +44,15 @@ func TestDisconnectedLongPollLeavesTheQueue(t *testing.T) {
 	})
 }
 
+func TestHalfClosedLongPollIsNotToldThatNoPermitIsFree(t *testing.T) {
+	f := newFixture(t, "")
+	poll := f.queue(1)[0]
+
+	poll.Conn.(*net.TCPConn).CloseWrite()
+
+	poll.want(400, "the client has closed the connection")
+}
+
 func TestGrantToADisconnectedClientIsRevoked(t *testing.T) {
 	onEveryListener(t, func(f *fixture, leave func(net.Conn)) {
 		// Hold the grant back until net/http has noticed the disconnect. It reads a close_notify in a goroutine of its own.

@@ -7,6 +7,11 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
+// ErrClientGone answers a SEM.ACQUIRE that gets no permit because its client has disconnected. A client that has closed
+// only its sending side still reads it. Null would tell that client that no permit was free.
+var ErrClientGone = semaphore.Errorf(semaphore.CodeInvalid,
+	"no permit was granted, because the client has closed the connection; keep it open in both directions until the reply")
+
 // Grant is a grant on its way to the client. It can be revoked until its first byte is sent.
 //
 // A replay or a reissue (FRESH) is never revoked. The holder had those permits before the request, so another connection
@@ -37,12 +42,12 @@ func (s *Session) Revoke(g Grant) {
 	s.service.backend.Revoke(g.key, g.grant, g.keepPosition)
 }
 
-// TakeBack revokes grants whose client is about to be told that it got none. For each grant, it returns nil if that is
-// true, and UNCERTAIN otherwise.
+// TakeBack revokes grants whose client is about to be told that it got none. For each grant, it returns the error for
+// the client: reason if the grant has ended, and UNCERTAIN otherwise.
 //
 // Revoke alone is not enough. It only queues the request, which is lost if this server cannot reach the leader or Redis,
 // and then stops.
-func (s *Session) TakeBack(grants ...Grant) []error {
+func (s *Session) TakeBack(reason error, grants ...Grant) []error {
 	checks := make([]semaphore.Request, len(grants))
 	errs := make([]error, len(grants))
 	for i, g := range grants {
@@ -58,7 +63,7 @@ func (s *Session) TakeBack(grants ...Grant) []error {
 				return errs // each further batch would wait for the same timeout
 			}
 			if reply.Value == semaphore.Number(0) {
-				errs[i] = nil
+				errs[i] = reason
 			}
 			i++
 		}

@@ -135,7 +135,11 @@ func (s *Service) CountError(err error) error {
 	if !ok {
 		coded = &semaphore.Error{Code: semaphore.CodeInvalid, Message: err.Error()}
 	}
-	s.metrics.errors.WithLabelValues(string(coded.Code)).Inc()
+
+	// Disconnects are normal, and have their own counters. Under ERR they would look like invalid requests.
+	if coded != ErrClientGone {
+		s.metrics.errors.WithLabelValues(string(coded.Code)).Inc()
+	}
 	return coded
 }
 

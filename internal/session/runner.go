@@ -133,7 +133,7 @@ func (r *Runner) prepare(call *command.Call, words []string) error {
 		return nil
 	case s.client.Gone():
 		// It may already have retried, and this request would push the retry out of the queue.
-		return errorf("the client has closed the connection")
+		return ErrClientGone
 	case r.waitingDisabled:
 		call.DisableWait(nil)
 	default:
@@ -156,7 +156,7 @@ func (r *Runner) finish(ctx context.Context, call *command.Call, reply semaphore
 
 	grant := NewGrant(call, granted)
 	if ctx.Err() != nil || s.client.Gone() {
-		return semaphore.Reply{Err: s.TakeBack(grant)[0]}
+		return semaphore.Reply{Err: s.TakeBack(ErrClientGone, grant)[0]}
 	}
 	r.unsent = append(r.unsent, grant)
 	return reply

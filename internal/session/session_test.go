@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -127,8 +128,8 @@ func TestGrantForAClientThatHasGoneIsTakenBack(t *testing.T) {
 			f.run("SEM.RELEASE k a")
 		})
 
-		if reply := r.Run(f.Context(), strings.Fields("SEM.ACQUIRE k WAIT 60000"))[0]; reply.Value != nil || reply.Err != nil {
-			f.Errorf("got %+v, want no permit", reply)
+		if reply := r.Run(f.Context(), strings.Fields("SEM.ACQUIRE k WAIT 60000"))[0]; reply.Value != nil || !errors.Is(reply.Err, ErrClientGone) {
+			f.Errorf("got %+v, want an error", reply)
 		}
 		f.wantUsage(0, 0)
 	})

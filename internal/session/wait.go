@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"math"
 	"sync/atomic"
 	"time"
@@ -176,8 +175,7 @@ func (s *Session) finishWait(w *Wait) semaphore.Reply {
 		if err := s.recheckPermission(&w.call); err != nil {
 			grant := NewGrant(&w.call, granted)
 			grant.keepPosition = false // a user without permission may not return to the queue
-			uncertain := s.TakeBack(grant)[0]
-			reply = semaphore.Reply{Err: cmp.Or(uncertain, err)}
+			reply = semaphore.Reply{Err: s.TakeBack(err, grant)[0]}
 		}
 	}
 
@@ -211,7 +209,7 @@ func (s *Session) HangUp() {
 			w.leave(w.backend.Detach, semaphore.ErrShutdown)
 		default:
 			s.service.metrics.hangups.Inc()
-			w.leave(w.backend.HangUp, nil)
+			w.leave(w.backend.HangUp, ErrClientGone)
 		}
 	}
 }
