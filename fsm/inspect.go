@@ -78,7 +78,7 @@ func (s *State) info(sem *semState) *semaphore.Info {
 	if sem.waiters != nil {
 		info.Waiters = int64(sem.waiters.len())
 		info.LostNodeWaiters = int64(sem.waiters.disconnected)
-		info.OldestWait = s.oldestWait(sem)
+		info.OldestWait = duration(s.now.sub(sem.waiters.oldest().enqueued))
 		front := sem.frontWaiter()
 		info.WaitReason = sem.waitReason(front.demand(), s.now)
 	}
@@ -102,21 +102,6 @@ func (sem *semState) frontWaiter() *waiter {
 	}
 	_, first, _ := sem.rec.queue.Min()
 	return first
-}
-
-// oldestWait returns the longest time that a waiter of sem has waited. The queue must not be empty. To bound its work,
-// oldestWait looks only at the first page of waiters, so it misses one that a whole page has overtaken.
-func (s *State) oldestWait(sem *semState) time.Duration {
-	earliest := s.now
-	seen := 0
-	sem.rec.queue.Scan(func(_ uint64, w *waiter) bool {
-		earliest = min(earliest, w.enqueued)
-		seen++
-
-		// A waiter without a priority has overtaken nobody, so all waiters behind it have arrived later.
-		return w.priority > 0 && seen < semaphore.MaxCount
-	})
-	return duration(s.now.sub(earliest))
 }
 
 // until returns the time until t, or 0 if it has passed.

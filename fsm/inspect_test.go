@@ -107,14 +107,14 @@ func TestCountersTrackEveryOutcome(t *testing.T) {
 	}
 }
 
-func TestOldestWaitLooksAtOnePage(t *testing.T) {
+func TestOldestWaitIsFoundBehindAnyNumberOfUrgentWaiters(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k"}, acquire("oldest", 1, 0, time.Hour))
 	urgent := func(i int) semaphore.Request {
 		return semaphore.Acquire{Key: "k", Holder: fmt.Sprint(i), Permits: 1, Wait: time.Hour, Priority: time.Minute}
 	}
 	var requests []semaphore.Request
-	for i := range semaphore.MaxCount - 1 {
+	for i := range 2 * semaphore.MaxCount {
 		requests = append(requests, urgent(i))
 	}
 	n.at(10, requests...)
@@ -122,9 +122,9 @@ func TestOldestWaitLooksAtOnePage(t *testing.T) {
 		t.Errorf("got %v, want 30ms", got)
 	}
 
-	n.at(30, urgent(semaphore.MaxCount))
+	n.at(30, semaphore.Cancel{Key: "k", Holder: "oldest"})
 	if got := n.info(30, "k").OldestWait; got != ms(20) {
-		t.Errorf("got %v, want 20ms for the first page", got)
+		t.Errorf("got %v, want 20ms", got)
 	}
 }
 

@@ -12,8 +12,9 @@ import (
 // waiter is a queued Acquire. Snapshots share it, so modify it only through State.updateWaiter.
 type waiter struct {
 	storedWaiter
-	index int32  // its heap index in semState.waiters
-	epoch uint32 // see State.epoch
+	index    int32  // its heap index in semState.waiters
+	ageIndex int32  // its index in waiters.byAge
+	epoch    uint32 // see State.epoch
 }
 
 func (w *waiter) holder() string { return w.text[:w.holderSize] }
@@ -49,11 +50,45 @@ func (w *waiter) before(other *waiter) bool {
 
 func (w *waiter) heapIndex() *int32 { return &w.index }
 
-// waiters indexes the waiters of a semaphore by holder and by deadline. The order of the queue is in record.queue.
+// agedWaiter orders waiters by the time at which they were queued.
+type agedWaiter struct{ waiter *waiter }
+
+func (a agedWaiter) before(other agedWaiter) bool {
+	if a.waiter.enqueued != other.waiter.enqueued {
+		return a.waiter.enqueued < other.waiter.enqueued
+	}
+	return a.waiter.arrival < other.waiter.arrival
+}
+
+func (a agedWaiter) heapIndex() *int32 { return &a.waiter.ageIndex }
+
+// waiters indexes the waiters of a semaphore by holder, by deadline and by age. The order of the queue is in record.queue.
 type waiters struct {
 	holderSet[*waiter]
+	// byAge finds the oldest waiter, which priorities can put anywhere in the queue.
+	// Invariant: it has the members of holderSet.
+	byAge        heap[agedWaiter]
 	disconnected int // how many of the waiters are disconnected
 }
+
+func (ws *waiters) add(w *waiter) {
+	ws.holderSet.add(w)
+	ws.byAge.push(agedWaiter{w})
+}
+
+func (ws *waiters) remove(w *waiter) {
+	ws.holderSet.remove(w)
+	ws.byAge.remove(agedWaiter{w})
+}
+
+// replace replaces w by its copy.
+func (ws *waiters) replace(w, copied *waiter) {
+	ws.holderSet.replace(w, copied)
+	ws.byAge.set(int(w.ageIndex), agedWaiter{copied})
+}
+
+// oldest returns the waiter that has waited longest. There must be one.
+func (ws *waiters) oldest() *waiter { return ws.byAge[0].waiter }
 
 // A queue is ordered by sort key, which is a request's arrival minus its priority. So a priority is a head start: a
 // request with a priority of 10 s overtakes only those that came less than 10 s before it, not counting their own

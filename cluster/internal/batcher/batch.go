@@ -17,7 +17,7 @@ const (
 	bytesPerWeight  = 512 // of encoded requests
 	rowsPerWeight   = 8   // of a listing
 	rangesPerWeight = 250 // of slots in a grant
-	// inspectWeight is for an Inspect, which may go through a page of waiters to find the oldest.
+	// inspectWeight is for an Inspect, whose reply has many fields.
 	inspectWeight = 4
 )
 
