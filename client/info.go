@@ -29,7 +29,7 @@ type Info struct {
 	WaitReason      WaitReason // why the waiters wait
 	BudgetAvailable int64      // tokens in the budget; negative in debt, and 0 without a budget
 
-	OldestWait time.Duration // how long the oldest waiter has waited; 0 if there is none
+	OldestWait time.Duration // how long the oldest waiter has waited; 0 if there is none, negative if unknown
 	NextExpiry time.Duration // until the next lease expires, or Forever
 	NextStart  time.Duration // until the pause, the rate and the budget allow the next grant
 	Paused     time.Duration // until the pause ends
@@ -114,7 +114,7 @@ func newInfo(f fieldList) Info {
 		MinToken:        f.number("min_token"),
 		WaitReason:      WaitReason(f.text("wait_reason")),
 		BudgetAvailable: f.number("budget_available"),
-		OldestWait:      f.duration("oldest_wait_ms"),
+		OldestWait:      time.Duration(f.number("oldest_wait_ms")) * time.Millisecond,
 		NextExpiry:      f.duration("next_expiry_ms"),
 		NextStart:       f.duration("next_start_ms"),
 		Paused:          f.duration("paused_ms"),

@@ -139,6 +139,10 @@ func (s CapacitySource) String() string {
 	return "operator"
 }
 
+// UnknownAge stands for an age that the backend cannot tell. It is -1 on the wire. Redis mode reports it if it would have
+// to read too many waiters with a priority.
+const UnknownAge = -time.Millisecond
+
 // Info describes a semaphore.
 type Info struct {
 	Name string
@@ -152,7 +156,7 @@ type Info struct {
 	Holders         int64
 	Waiters         int64
 	LostNodeWaiters int64            // waiters that came through a node with which the leader has lost contact
-	OldestWait      time.Duration    // how long the oldest waiter has waited; 0 if the queue is empty
+	OldestWait      time.Duration    // how long the oldest waiter has waited, or UnknownAge; 0 if the queue is empty
 	NextExpiry      OptionalDuration // until the next lease expires, if any does
 	NextStart       time.Duration    // until the pause, the rate and the budget allow a grant; 0 if they do now
 	Paused          time.Duration    // until the pause ends; 0 if there is none
@@ -228,7 +232,7 @@ type HolderRow struct {
 	Slot      int64
 	Permits   int64
 	Remaining time.Duration // until the lease expires, or Persist
-	Held      time.Duration // since the grant
+	Held      time.Duration // since the grant; unknown, and 0, if Token is 0, as for a raw client in Redis mode
 	Label     string
 	Group     string
 	Cost      int64   // the estimate

@@ -588,7 +588,7 @@ components:
         available: {type: integer, format: int64}
         holders: {type: integer, format: int64}
         waiters: {type: integer, format: int64}
-        oldest_wait_ms: {type: integer, format: int64}
+        oldest_wait_ms: {type: integer, format: int64, description: "-1 if it is unknown."}
         paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
         next_start_ms: {type: integer, format: int64, description: "Until the pause, the rate and the budget allow a grant."}
         wait_reason: {$ref: "#/components/schemas/WaitReason"}
@@ -615,7 +615,7 @@ components:
         available: {type: integer, format: int64}
         holders: {type: integer, format: int64}
         waiters: {type: integer, format: int64}
-        oldest_wait_ms: {type: integer, format: int64}
+        oldest_wait_ms: {type: integer, format: int64, description: "-1 if it is unknown."}
         paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
         next_start_ms: {type: integer, format: int64, description: "Until the pause, the rate and the budget allow a grant."}
         wait_reason: {$ref: "#/components/schemas/WaitReason"}

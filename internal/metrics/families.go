@@ -95,6 +95,7 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 		singleGauge("scrape_omitted", "Matching semaphores that have no metrics because of --metrics-limit.", float64(snap.omitted)),
 	}
 
+	withOldestWait := snap.where(func(s sample) bool { return s.info.OldestWait != semaphore.UnknownAge })
 	withRate := snap.where(func(s sample) bool { return s.info.Settings.Rate.Amount > 0 })
 	withBudget := snap.where(func(s sample) bool { return s.info.Settings.Budget.Amount > 0 })
 	withCost := snap.where(func(s sample) bool { return s.info.Settings.Budget.Amount > 0 || s.info.Counters.CostTotal > 0 })
@@ -107,7 +108,7 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 			func(s sample) float64 { return float64(s.info.Waiters) }),
 		snap.gauges("groups", "Groups that hold permits, wait, are paused, have an override or have a bucket that is not full.",
 			func(s sample) float64 { return float64(s.info.Groups) }),
-		snap.gauges("oldest_wait_seconds", "Age of the oldest waiter.",
+		withOldestWait.gauges("oldest_wait_seconds", "Age of the oldest waiter. Absent while it is unknown.",
 			func(s sample) float64 { return s.info.OldestWait.Seconds() }),
 		snap.gauges("oldest_grant_seconds", "Age of the oldest live grant.",
 			func(s sample) float64 { return s.oldestGrant.Seconds() }),

@@ -11,8 +11,8 @@ local CHUNK = 100
 -- MAX_SKIPPED is how many quarantined permits SEM.INFO reads in search of the lease that ends first.
 local MAX_SKIPPED = 500
 
--- MAX_OVERTAKERS is how many waiters with a priority SEM.INFO reads in search of the one that has waited longest.
-local MAX_OVERTAKERS = 100
+-- MAX_SUSPECTS is how many waiters SEM.INFO reads in search of the one that has waited longest.
+local MAX_SUSPECTS = 1000
 
 -- INFO_WORK is the cost of the commands that every SEM.INFO runs.
 local INFO_WORK = 40
@@ -43,20 +43,26 @@ local function begin(work)
   return true
 end
 
--- oldest_wait_ms returns the longest wait, given the first waiter.
-local function oldest_wait_ms(first)
-  -- A waiter without a priority has overtaken nobody, so all waiters behind it have arrived later.
-  if first.priority_ms == 0 then
-    return Call.since(first.enqueued_at)
+-- oldest_wait_ms returns the longest wait, given the first waiter and how many waiters may have come before it. It
+-- returns -1 if the search is too long.
+local function oldest_wait_ms(first, suspects)
+  local earliest_at = first.enqueued_at
+  local read = 0
+  local text_work = 0
+  while read < suspects and read < MAX_SUSPECTS and text_work < MAX_TEXT_WORK do
+    local count = math.min(CHUNK, suspects - read)
+    local found_at, bytes = Waiters.earliest(read, count)
+    read = read + count
+    text_work = text_work + Work.BYTE * bytes
+
+    if found_at < earliest_at then
+      earliest_at = found_at
+      suspects = Waiters.count_ahead_of(earliest_at)
+    end
   end
 
-  local earliest_at = first.enqueued_at
-  local page = Waiters.page(0, MAX_OVERTAKERS)
-  for _, waiter in ipairs(page) do
-    earliest_at = math.min(earliest_at, waiter.enqueued_at)
-    Work.spend(Work.for_texts(waiter))
-  end
-  return Call.since(earliest_at)
+  Work.spend(text_work)
+  return read < suspects and -1 or Call.since(earliest_at)
 end
 
 function Inspect.info()
@@ -64,11 +70,9 @@ function Inspect.info()
     return 'error', Errors.NO_SEMAPHORE
   end
   local skipped = math.min(Sem.quarantined_permits, MAX_SKIPPED)
-  local work = INFO_WORK + Work.GLANCE * skipped
   local first_waiter = Waiters.first()
-  if first_waiter and first_waiter.priority_ms > 0 then
-    work = work + Work.RECORD * math.min(Sem.queued, MAX_OVERTAKERS)
-  end
+  local suspects = first_waiter and Waiters.count_ahead_of(first_waiter.enqueued_at) or 0
+  local work = INFO_WORK + Work.GLANCE * (skipped + math.min(suspects, MAX_SUSPECTS))
   if not begin(work) then
     return 'deferred'
   end
@@ -87,7 +91,7 @@ function Inspect.info()
     fencing_rows = math.max(capacity, Slots.fencing_rows()),
     holders = math.max(0, Permits.held - Sem.extra_permits - Sem.quarantined_permits),
     waiters = Sem.queued,
-    oldest_wait_ms = first_waiter and oldest_wait_ms(first_waiter) or 0,
+    oldest_wait_ms = first_waiter and oldest_wait_ms(first_waiter, suspects) or 0,
     wait_reason = first_waiter and Waiters.wait_reason(first_waiter) or 'none',
     next_start_ms = Throttle.delay_ms(),
     paused_ms = Throttle.paused_ms(),

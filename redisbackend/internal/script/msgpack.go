@@ -208,6 +208,15 @@ func (d *decoder) duration() time.Duration {
 	return time.Duration(min(ms, maxMillis)) * time.Millisecond
 }
 
+// age reads milliseconds, where a negative number is semaphore.UnknownAge.
+func (d *decoder) age() time.Duration {
+	age := d.duration()
+	if age < 0 {
+		return semaphore.UnknownAge
+	}
+	return age
+}
+
 // readMap reads a map whose keys are among the given ones, in any order. Each value of targets is a pointer, or a
 // function that reads the value.
 func (d *decoder) readMap(targets fields) {

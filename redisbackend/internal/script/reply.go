@@ -347,7 +347,7 @@ func (d *decoder) info(name string) *semaphore.Info {
 		{"fencing_rows", &info.FencingRows},
 		{"holders", &info.Holders},
 		{"waiters", &info.Waiters},
-		{"oldest_wait_ms", &info.OldestWait},
+		{"oldest_wait_ms", func() { info.OldestWait = d.age() }},
 		{"next_expiry_ms", &info.NextExpiry},
 		{"next_start_ms", &info.NextStart},
 		{"paused_ms", &info.Paused},

@@ -324,3 +324,20 @@ func TestWaitersThatTieKeepTheirOrderAndAreListedOnce(t *testing.T) {
 	a.equal(fmt.Sprint(listed), "[first c z y x b a back last]")
 	a.equal(a.info().OldestWait, time.Second)
 }
+
+func TestOldestWaitIsRightOrUnknown(t *testing.T) {
+	a, _ := setup(t, 0)
+	oldest := func() time.Duration { return a.complete(semaphore.Inspect{})[0].Value.(*semaphore.Info).OldestWait }
+	a.complete(wait("overtaken"))
+	a.advance(time.Second)
+	a.complete(numbered(999, func(holder string) any { return waitWithPriority(holder, time.Hour) })...)
+	a.complete(numbered(1500, func(holder string) any { return wait("later " + holder) })...)
+	a.advance(time.Second)
+	a.equal(oldest(), 2*time.Second)
+
+	a.complete(waitWithPriority("one too many", time.Hour))
+	a.equal(oldest(), semaphore.UnknownAge)
+
+	a.complete(semaphore.Cancel{Holder: "overtaken"})
+	a.equal(oldest(), time.Second)
+}

@@ -31,6 +31,7 @@ local Waiters = {}
 -- A record has the fields above in that order, without the member. It omits the last three if they have their defaults.
 local RECORD = '<dddddHI4BHc0dHc0Hc0'
 local OPTIONS = '<ddd'
+local TIMES = '<dd' -- the start of RECORD: arrival and enqueued_at
 
 local ARRIVALS_PER_MS = 1000
 
@@ -175,6 +176,28 @@ function Waiters.page(from, count)
     next_sort_key = table.remove(page).sort_key
   end
   return page, next_sort_key
+end
+
+-- count_ahead_of returns how many waiters are ahead of a request without a priority that arrived at a time. A priority
+-- only moves a waiter forward, so all that arrived earlier are among them.
+function Waiters.count_ahead_of(time)
+  return redis.call('ZCOUNT', Keys.queue, '-inf', '(' .. Util.decimal(ARRIVALS_PER_MS * time))
+end
+
+-- earliest returns the lowest enqueued_at of count queued waiters from a rank on, and the bytes that it has read. The
+-- queue must have that rank.
+function Waiters.earliest(rank, count)
+  local members = redis.call('ZRANGE', Keys.queue, rank, rank + count - 1)
+  local earliest_at = Util.FOREVER
+  local bytes = 0
+  for i, record in ipairs(redis.call('HMGET', Keys.waiters, unpack(members))) do
+    if record then -- false if Keys.waiters was deleted
+      local _, enqueued_at = struct.unpack(TIMES, record)
+      earliest_at = math.min(earliest_at, enqueued_at)
+      bytes = bytes + #members[i] + #record
+    end
+  end
+  return earliest_at, bytes
 end
 
 function Waiters.enqueue(waiter)

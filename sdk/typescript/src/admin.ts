@@ -104,7 +104,7 @@ export interface Info extends Usage, Settings {
   lastToken: number;
   /** Rises with each change of the settings, of a group, or of a pause. */
   revision: number;
-  /** How long the first waiter has waited. */
+  /** How long the oldest waiter has waited, if that is known. */
   oldestWaitMs: number | undefined;
   /** The time until the next lease expires. */
   nextExpiryMs: number | undefined;

@@ -84,7 +84,7 @@ class SemaphoreInfo:
     waiters: int
     last_token: int
     revision: int  # rises with each change of the settings, of a group, or of a pause
-    oldest_wait: float  # how long the first waiter has waited
+    oldest_wait: float  # how long the oldest waiter has waited; negative if unknown
     next_expiry: float | None  # until the next lease expires
     next_start: float  # until the pause, the rate and the budget allow the next grant
     paused: float  # until the pause ends

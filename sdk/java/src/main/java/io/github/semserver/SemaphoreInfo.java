@@ -16,7 +16,7 @@ import java.util.Optional;
  * @param waiters the number of waiting requests
  * @param lastToken the latest fencing token
  * @param revision a number that rises with each change of the settings, of a group, or of a pause
- * @param oldestWait how long the first waiter has waited, or zero
+ * @param oldestWait how long the oldest waiter has waited; zero if there is none, or if that is unknown
  * @param nextExpiry the time until the next lease expires, if there is one
  * @param nextStart the time until the pause, the rate and the budget allow the next grant, or zero
  * @param paused the time until the pause ends, or zero
