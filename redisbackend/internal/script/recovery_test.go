@@ -503,3 +503,13 @@ func slotsOf(jobs map[string]job) []int64 {
 func hasDuplicates(sorted []int64) bool {
 	return len(slices.Compact(slices.Clone(sorted))) < len(sorted)
 }
+
+func TestHolderKeepsItsAgeDuringARecovery(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.want("x@0", acquire("x"))
+	a.advance(10 * time.Second)
+	a.raw("DEL", "k:holders")
+	a.complete(Replenish{All: true})
+	a.equal(a.info().Recovery > 0, true)
+	a.equal(a.holders()[0].Held, 10*time.Second)
+}
