@@ -96,6 +96,7 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 	}
 
 	withOldestWait := snap.where(func(s sample) bool { return s.info.OldestWait != semaphore.UnknownAge })
+	withOldestGrant := snap.where(func(s sample) bool { return s.oldestGrant != semaphore.UnknownAge })
 	withRate := snap.where(func(s sample) bool { return s.info.Settings.Rate.Amount > 0 })
 	withBudget := snap.where(func(s sample) bool { return s.info.Settings.Budget.Amount > 0 })
 	withCost := snap.where(func(s sample) bool { return s.info.Settings.Budget.Amount > 0 || s.info.Counters.CostTotal > 0 })
@@ -110,7 +111,7 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 			func(s sample) float64 { return float64(s.info.Groups) }),
 		withOldestWait.gauges("oldest_wait_seconds", "Age of the oldest waiter. Absent while it is unknown.",
 			func(s sample) float64 { return s.info.OldestWait.Seconds() }),
-		snap.gauges("oldest_grant_seconds", "Age of the oldest live grant.",
+		withOldestGrant.gauges("oldest_grant_seconds", "Age of the oldest live grant, not counting raw clients. Absent while it is unknown.",
 			func(s sample) float64 { return s.oldestGrant.Seconds() }),
 		snap.gauges("next_start_seconds", "Time until the pause, the rate and the budget allow a grant.",
 			func(s sample) float64 { return s.info.NextStart.Seconds() }),

@@ -31,7 +31,7 @@ type Snapshot struct {
 type sample struct {
 	series      *series
 	info        *semaphore.Info
-	oldestGrant time.Duration // 0 if there is none
+	oldestGrant time.Duration // or semaphore.UnknownAge; 0 if there is none
 }
 
 // sharedRead is one read of the backend. All scrapes that arrive before it ends get its result.
