@@ -85,7 +85,7 @@ type Counters struct {
 	GrantsImmediate int64 // grants without waiting
 	GrantsWaited    int64 // grants to waiters
 	Refused         int64 // requests that got no permit and did not wait
-	WaitTimeouts    int64 // waits that ended without a grant
+	WaitTimeouts    int64 // waits that reached their time limit
 	Releases        int64
 	Renewals        int64
 	Expirations     int64 // leases that ended while held

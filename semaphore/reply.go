@@ -215,7 +215,7 @@ type Counters struct {
 	GrantsImmediate int64         // grants without waiting
 	GrantsWaited    int64         // grants to waiters
 	Refused         int64         // requests without WAIT that got no permit
-	WaitTimeouts    int64         // waits that ended without a grant
+	WaitTimeouts    int64         // waits that reached their time limit
 	WaitTotal       time.Duration // time spent in the queue, with or without a grant
 	Releases        int64
 	Renewals        int64

@@ -149,6 +149,7 @@ func cancelKeepsNoPosition(s *sem) {
 	queue[2].hangUp()
 	equal(s, "Cancel of an absent holder", s.cancel("w2"), 0)
 	equal(s, "position after a hang-up and Cancel", queue[2].retry(), 4)
+	equal(s, "wait timeouts", s.info().Counters.WaitTimeouts, 0)
 }
 
 func generatedHolderKeepsNoPosition(s *sem) {
@@ -158,6 +159,7 @@ func generatedHolderKeepsNoPosition(s *sem) {
 	w.hangUp()
 	w.request.GeneratedHolder = false
 	equal(s, "position", w.retry(), 2)
+	equal(s, "wait timeouts", s.info().Counters.WaitTimeouts, 0)
 }
 
 func grantDropsThePosition(s *sem) {

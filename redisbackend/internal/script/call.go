@@ -286,6 +286,7 @@ func (s *Session) appendRequest(b []byte, op *Op) []byte {
 			{"op", "leave"},
 			{"ticket", r.Ticket},
 			{"waited_ms", r.Waited},
+			{"timed_out", r.TimedOut},
 			{"keep_position", r.KeepPosition},
 		})
 	case Revoke:

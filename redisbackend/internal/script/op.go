@@ -26,6 +26,8 @@ type Leave struct {
 	Holder string
 	Ticket uint64
 	Waited time.Duration
+	// TimedOut means that the WAIT has passed. Otherwise the wait was canceled, or has lost its client.
+	TimedOut bool
 	// KeepPosition lets the holder reclaim its position within five seconds, at any server.
 	KeepPosition bool
 }
