@@ -84,6 +84,18 @@ func TestScrapeShowsTheState(t *testing.T) {
 	})
 }
 
+func TestScrapeShowsRefusalsAndTimeouts(t *testing.T) {
+	run(t, DefaultConfig(), func(f *fixture) {
+		f.do(semaphore.Create{Key: "full"}, semaphore.Create{Key: "other"},
+			semaphore.Acquire{Key: "full", Holder: "a", Permits: 1},
+			semaphore.Acquire{Key: "full", Holder: "b", Permits: 1},
+			semaphore.Acquire{Key: "full", Holder: "c", Permits: 1, Wait: time.Second})
+		time.Sleep(2 * time.Second)
+		f.wantScrape(2, `refused_total{semaphore="full"} 2`, `wait_timeouts_total{semaphore="full"} 1`,
+			`refused_total{semaphore="other"} 0`, `wait_timeouts_total{semaphore="other"} 0`)
+	})
+}
+
 func TestScrapeShowsGroupsAndPauses(t *testing.T) {
 	run(t, DefaultConfig(), func(f *fixture) {
 		f.do(semaphore.Create{Key: "s", Capacity: 3, Settings: semaphore.Settings{Rate: semaphore.NewRate(1, time.Minute, 0)}},

@@ -17,7 +17,7 @@ import (
 )
 
 // maxLabel is the length in bytes beyond which the label "semaphore" is shortened. A scrape repeats the label in up
-// to 28 series, so long keys could otherwise inflate it to 100 MB.
+// to 30 series, so long keys could otherwise inflate it to 100 MB.
 const maxLabel = 200
 
 // prefix starts the name of every metric in this file.
@@ -121,6 +121,10 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 			func(s sample) int64 { return s.info.Counters.Releases }),
 		snap.counters("expirations_total", "Leases that expired.",
 			func(s sample) int64 { return s.info.Counters.Expirations }),
+		snap.counters("refused_total", "Requests that got no permit and did not wait.",
+			func(s sample) int64 { return s.info.Counters.Refused }),
+		snap.counters("wait_timeouts_total", "Waits that reached their time limit without a permit.",
+			func(s sample) int64 { return s.info.Counters.WaitTimeouts }),
 		snap.counters("queue_full_total", "Requests that got QUEUEFULL from this server.",
 			func(s sample) int64 { return s.series.queueFull.Load() }),
 		snap.waitHistograms(),
