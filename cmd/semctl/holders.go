@@ -44,5 +44,9 @@ func (opts *holdersOptions) run(ctx context.Context, c *client.Client, out *prin
 }
 
 func holderRow(h client.HolderInfo) row {
-	return row{h.Holder, h.Permits, h.Remaining, h.Held, h.Label, h.Group, h.Cost, h.Token, h.Slot}
+	var held any = h.Held
+	if h.Token == 0 {
+		held = "unknown" // Redis does not record when a raw client took its permit
+	}
+	return row{h.Holder, h.Permits, h.Remaining, held, h.Label, h.Group, h.Cost, h.Token, h.Slot}
 }

@@ -66,7 +66,7 @@ func formatInfo(info client.Info, wide bool) string {
 		nextExpiry = "-"
 	}
 	rows = append(rows,
-		row{"oldest wait", info.OldestWait},
+		row{"oldest wait", oldestWait(info)},
 		row{"next expiry", nextExpiry},
 		settingRow("default lease", info.Settings.Lease, "server default"),
 		settingRow("max lease", info.Settings.MaxLease, "server default"),
@@ -134,4 +134,12 @@ func settingRow(label string, value *time.Duration, unset string) row {
 		return row{label, unset}
 	}
 	return row{label, *value}
+}
+
+// oldestWait returns the cell for the age of the oldest waiter.
+func oldestWait(info client.Info) any {
+	if info.OldestWait < 0 {
+		return "unknown"
+	}
+	return info.OldestWait
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,19 @@ func TestInfoSaysWhatEndsARecovery(t *testing.T) {
 		got := formatInfo(client.Info{Recovery: recovery}, false)
 		if !strings.Contains(got, want) {
 			t.Errorf("recovery of %v: got %q, want it to contain %q", recovery, got, want)
+		}
+	}
+}
+
+func TestUnknownAgesAreNotShownAsZero(t *testing.T) {
+	info := client.Info{Waiters: 2000, OldestWait: -time.Millisecond}
+	for _, got := range []string{
+		formatInfo(info, false),
+		fmt.Sprint(semaphoreRow(info)),
+		fmt.Sprint(holderRow(client.HolderInfo{Holder: "raw"})),
+	} {
+		if !strings.Contains(got, "unknown") {
+			t.Errorf("got %q, want an unknown age", got)
 		}
 	}
 }

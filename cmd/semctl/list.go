@@ -49,7 +49,7 @@ func (opts *listOptions) run(ctx context.Context, c *client.Client, out *printer
 func semaphoreRow(info client.Info) row {
 	var oldest any = "-"
 	if info.Waiters > 0 {
-		oldest = info.OldestWait
+		oldest = oldestWait(info)
 	}
 
 	// A recovery stops all grants. Show it even if there are no waiters, because requests without WAIT are refused too.
