@@ -440,7 +440,7 @@ browserTest("Redis mode does not claim to know the oldest of many holders", asyn
   await says(section(page, "Why requests wait"), /only the \d+ listed holders, so there may be an older one/);
 });
 
-// With this many permits, the first page of SEM.HOLDERS has only a few of the holders, or none.
+// Redis has an entry for each permit, and there are more of those than rows in a page.
 browserTest("Redis mode lists all holders of large grants", async (t, open) => {
   const server = await startRedisMode(t);
   await server.create("db", 16 * 64);
@@ -448,6 +448,25 @@ browserTest("Redis mode lists all holders of large grants", async (t, open) => {
 
   const page = await open(server, "/semaphores/db");
   await says(section(page, "Holders").locator("footer"), /^1–10 of 16\D/);
+});
+
+browserTest("an age that the server does not know is not shown", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("db", 1);
+  await server.acquire("db", "raw");
+  await server.enqueue("db", "next");
+  const page = await open(server, "/");
+
+  await page.route(/\/v1\/semaphores/, async (route) => {
+    const text = await (await route.fetch()).text();
+    const body = text.replace(/"oldest_wait_ms":\d+/g, '"oldest_wait_ms":-1').replace(/"token":\d+/g, '"token":0');
+    await route.fulfill({ body, contentType: "application/json" });
+  });
+  await says(page.locator(".stats"), /Longest wait–/);
+  await page.getByRole("link", { name: "db" }).click();
+  await says(section(page, "Holders").locator("tbody"), /0–/);
+  await says(page.locator(".stats"), /Longest wait–/);
+  await page.unrouteAll({ behavior: "ignoreErrors" });
 });
 
 browserTest("a search finds holders beyond the first page, and waiters", async (t, open) => {

@@ -109,7 +109,7 @@ function Stats({ in_use, capacity, capacity_source, available, waiters, oldest_w
         {formatNumber(waiters)}
       </Stat>
       <Stat label={t.longestWait} tone={tone}>
-        {waiters ? <Clock since={time - oldest_wait_ms} /> : NONE}
+        {waiters && oldest_wait_ms >= 0 ? <Clock since={time - oldest_wait_ms} /> : NONE}
       </Stat>
     </dl>
   );

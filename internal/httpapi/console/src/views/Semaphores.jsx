@@ -13,9 +13,10 @@ const byName = (a, b) => collator.compare(a.name, b.name);
 
 /**
  * The longest wait comes first, then a pause. Waits count in whole seconds, so that the short ones of a healthy
- * semaphore do not shuffle the rows.
+ * semaphore do not shuffle the rows. The age is -1 if the queue is too long to tell, which is the most urgent.
  */
 function urgency({ waiters, oldest_wait_ms, paused_ms }) {
+  if (oldest_wait_ms < 0) return Number.MAX_SAFE_INTEGER;
   if (waiters > 0) return 2 + Math.floor(oldest_wait_ms / 1000);
   return paused_ms > 0 ? 1 : 0;
 }
@@ -43,7 +44,7 @@ const COLUMNS = [
   {
     label: t.longestWait,
     kind: "number medium",
-    cell: (s) => (s.waiters ? formatDuration(s.oldest_wait_ms) : NONE),
+    cell: (s) => (s.waiters && s.oldest_wait_ms >= 0 ? formatDuration(s.oldest_wait_ms) : NONE),
     compare: largest(urgency),
   },
 ];
@@ -86,6 +87,7 @@ function List({ semaphores, truncated, filter }) {
   const rows = semaphores.filter((s) => s.name.toLowerCase().includes(filter)).sort(byName);
   const queued = rows.filter((s) => s.waiters > 0);
   const longestWait = Math.max(0, ...queued.map((s) => s.oldest_wait_ms));
+  const knowsLongestWait = queued.length > 0 && queued.every((s) => s.oldest_wait_ms >= 0);
   const tone = queued.length > 0 && "warning";
   return (
     <>
@@ -99,7 +101,7 @@ function List({ semaphores, truncated, filter }) {
           {formatNumber(queued.reduce((sum, s) => sum + s.waiters, 0))}
         </Stat>
         <Stat label={t.longestWait} tone={tone}>
-          {queued.length > 0 ? formatDuration(longestWait) : NONE}
+          {knowsLongestWait ? formatDuration(longestWait) : NONE}
         </Stat>
       </dl>
       <div class="card">

@@ -103,6 +103,7 @@ const slotsText = (slots) => slots.map(({ first, last }) => (first === last ? fi
 
 function Holders({ semaphore, holders, incomplete, time, grouped, costed, may, button }) {
   function held(row) {
+    if (Number(row.token) === 0) return NONE; // Redis does not record when a raw client took its permit
     const clock = <Clock since={time - row.held_ms} />;
     return looksStuck(semaphore, row) ? <Badge tone="warning">{clock}</Badge> : clock;
   }
