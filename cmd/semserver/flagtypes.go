@@ -12,6 +12,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
+
+	"github.com/semserver/semserver/cmd/internal/semfile"
 )
 
 // flagValue is a pflag.Value with its own placeholder in --help, and with errors that show the expected syntax.
@@ -64,7 +66,7 @@ func duration(p *time.Duration) flagValue {
 		d, err := time.ParseDuration(s)
 		return d, err == nil && d >= 0
 	})
-	v.defaultText = strings.Replace(v.defaultText, "h0m0s", "h", 1) // 24h, not 24h0m0s
+	v.defaultText = semfile.FormatDuration(*p)
 	return v
 }
 

@@ -77,7 +77,7 @@ func durationKey(name string, field *semaphore.OptionalDuration) []key {
 			if !field.Set {
 				return ""
 			}
-			return formatDuration(field.Value)
+			return FormatDuration(field.Value)
 		},
 	}}
 }

@@ -221,7 +221,7 @@ func (e Entry) CheckLease() error {
 	lease := e.Settings.Lease.Value
 	maxLease := e.Settings.MaxLease.Value
 	if maxLease > 0 && lease > maxLease {
-		return fmt.Errorf("lease %s exceeds max-lease %s", formatDuration(lease), formatDuration(maxLease))
+		return fmt.Errorf("lease %s exceeds max-lease %s", FormatDuration(lease), FormatDuration(maxLease))
 	}
 	return nil
 }

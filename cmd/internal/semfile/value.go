@@ -44,9 +44,9 @@ func parseDuration(text string, low, high time.Duration) (time.Duration, error) 
 	case err != nil:
 		return 0, InvalidDuration(text)
 	case d < low:
-		return 0, fmt.Errorf("must be at least %s", formatDuration(low))
+		return 0, fmt.Errorf("must be at least %s", FormatDuration(low))
 	case d > high:
-		return 0, fmt.Errorf("must be at most %s", formatDuration(high))
+		return 0, fmt.Errorf("must be at most %s", FormatDuration(high))
 	}
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond), nil
 }
@@ -59,8 +59,8 @@ func InvalidDuration(text string) error {
 	return errors.New("must be a duration such as 300ms, 5s or 1h30m")
 }
 
-// formatDuration is like Duration.String, but writes "1h" instead of "1h0m0s".
-func formatDuration(d time.Duration) string {
+// FormatDuration is like Duration.String, but writes "1h" instead of "1h0m0s".
+func FormatDuration(d time.Duration) string {
 	text := d.String()
 	if strings.HasSuffix(text, "m0s") {
 		text = strings.TrimSuffix(text, "0s")
@@ -96,5 +96,5 @@ func formatRate(amount int64, period time.Duration) string {
 	if amount == 0 {
 		return "0"
 	}
-	return fmt.Sprintf("%d/%s", amount, formatDuration(period))
+	return fmt.Sprintf("%d/%s", amount, FormatDuration(period))
 }

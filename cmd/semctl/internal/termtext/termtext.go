@@ -7,6 +7,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/semserver/semserver/cmd/internal/semfile"
 )
 
 // Quote returns s unchanged if it is printable, and as a Go string literal otherwise. It also quotes
@@ -44,15 +46,10 @@ func FormatDuration(d time.Duration) string {
 	case d < time.Hour:
 		unit = time.Second
 	}
-	return formatExactly(d.Round(unit))
+	return semfile.FormatDuration(d.Round(unit))
 }
 
 // FormatRate formats a rate or a budget as the flags take it, such as 950/1m. It does not round.
 func FormatRate(amount int64, period time.Duration) string {
-	return strconv.FormatInt(amount, 10) + "/" + formatExactly(period)
-}
-
-// formatExactly drops the zeros at the end, as in 1h0m0s and 5m0s.
-func formatExactly(d time.Duration) string {
-	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+	return strconv.FormatInt(amount, 10) + "/" + semfile.FormatDuration(period)
 }
