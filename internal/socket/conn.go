@@ -38,7 +38,7 @@ type Conn struct {
 // New takes over an accepted connection. With a port that is not nil, the connection uses TLS, and the caller must
 // call Handshake before it reads or writes.
 func New(accepted net.Conn, port *TLS) *Conn {
-	enableKeepAlive(accepted)
+	EnableKeepAlive(accepted)
 
 	c := &Conn{raw: accepted, sys: newSyscalls(accepted), stream: accepted}
 	if tcp, ok := accepted.RemoteAddr().(*net.TCPAddr); ok {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TCP keepalive detects within 20 seconds that a client's machine has failed.
+// TCP keepalive detects within 20 seconds that the machine at the other end has failed.
 const (
 	keepAliveIdle     = 10 * time.Second
 	keepAliveInterval = 5 * time.Second
@@ -15,8 +15,9 @@ const (
 	userTimeout = keepAliveIdle + keepAliveCount*keepAliveInterval
 )
 
-// enableKeepAlive configures a TCP connection. It ignores errors, because the connection works without keepalive.
-func enableKeepAlive(c net.Conn) {
+// EnableKeepAlive configures a TCP connection, as [New] does. It ignores errors, because the connection works without
+// keepalive.
+func EnableKeepAlive(c net.Conn) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return

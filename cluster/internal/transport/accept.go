@@ -8,6 +8,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/semserver/semserver/internal/socket"
 )
 
 const (
@@ -79,7 +81,7 @@ func (n *Network) acceptLoop() {
 
 // handleConn authenticates an accepted connection, and passes it to the handler of its purpose.
 func (n *Network) handleConn(c *conn) {
-	setKeepalive(c.socket)
+	socket.EnableKeepAlive(c.socket)
 
 	c.SetDeadline(time.Now().Add(n.timeout))
 	purpose, peer, err := n.serverHandshake(c)

@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"syscall"
 	"time"
+
+	"github.com/semserver/semserver/internal/socket"
 )
 
 // Dial opens a connection and returns the identity of the node that answered. The error is a *RejectedError if the
@@ -41,20 +43,20 @@ func (n *Network) dial(ctx context.Context, address string, p Purpose) (*conn, P
 	defer stop()
 
 	dialer := net.Dialer{Timeout: n.timeout, ControlContext: n.beforeConnect}
-	socket, err := dialer.DialContext(ctx, "tcp", address)
+	tcp, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, Peer{}, err
 	}
-	setKeepalive(socket)
+	socket.EnableKeepAlive(tcp)
 
-	c := n.conns.wrap(socket)
+	c := n.conns.wrap(tcp)
 	peer, err := n.clientHandshake(ctx, c, host, p)
 	if err != nil {
-		socket.Close()
+		tcp.Close()
 		return nil, Peer{}, explain(err, n.creds)
 	}
 	if err := n.conns.establish(c); err != nil {
-		socket.Close()
+		tcp.Close()
 		return nil, Peer{}, err
 	}
 	return c, peer, nil

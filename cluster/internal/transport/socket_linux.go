@@ -2,14 +2,9 @@ package transport
 
 import (
 	"net/netip"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
-
-func setUserTimeout(fd uintptr, timeout time.Duration) {
-	unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(timeout.Milliseconds()))
-}
 
 // bindSource sets the source address, so that peers see the address they know. If that fails, the system chooses.
 func bindSource(fd uintptr, source netip.Addr) {

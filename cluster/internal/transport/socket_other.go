@@ -2,11 +2,6 @@
 
 package transport
 
-import (
-	"net/netip"
-	"time"
-)
-
-func setUserTimeout(uintptr, time.Duration) {}
+import "net/netip"
 
 func bindSource(uintptr, netip.Addr) {}
