@@ -9,9 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +17,7 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 	"github.com/semserver/semserver/internal/admin"
+	"github.com/semserver/semserver/internal/atomicfile"
 	"github.com/semserver/semserver/internal/backupfile"
 )
 
@@ -177,29 +176,9 @@ func writeAtomically(path string, write func(io.Writer) (target string, err erro
 	if err != nil {
 		return err
 	}
-	if err := temp.Sync(); err != nil {
-		return err
-	}
-	if err := temp.Close(); err != nil {
-		return err
-	}
-	if err := os.Rename(temp.Name(), target); err != nil {
-		return err
-	}
-	return syncDirectory(dir)
-}
-
-// syncDirectory makes a rename durable. Windows and some network file systems cannot do that.
-func syncDirectory(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = dir.Close() }() // read-only
-
-	err = dir.Sync()
-	if runtime.GOOS == "windows" || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
-		return nil
+	err = atomicfile.Commit(temp, target)
+	if errors.Is(err, atomicfile.ErrNoDirSync) {
+		return nil // a backup on a network share is still better than none
 	}
 	return err
 }

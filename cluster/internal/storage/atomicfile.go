@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/semserver/semserver/internal/atomicfile"
 )
 
 const tempSuffix = ".new"
@@ -20,14 +22,7 @@ func WriteFileAtomic(path string, data []byte) error {
 	if _, err := f.Write(data); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	if err := syncAndClose(f); err != nil {
-		return err
-	}
-
-	if err := os.Rename(temp, path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
+	return atomicfile.Commit(f, path)
 }
 
 // mkdirAll is like os.MkdirAll, but makes each new directory durable.
@@ -44,7 +39,7 @@ func mkdirAll(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil { // unlike Mkdir, it tolerates a concurrent call
 		return err
 	}
-	return syncDir(parent)
+	return atomicfile.SyncDir(parent)
 }
 
 // syncFile fsyncs a file that this process has not written.
@@ -53,25 +48,5 @@ func syncFile(path string) error {
 	if err != nil {
 		return err
 	}
-	return syncAndClose(f)
-}
-
-// syncDir makes the creation, renaming and removal of files in dir durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return syncAndClose(d)
-}
-
-type syncCloser interface {
-	Sync() error
-	Close() error
-}
-
-// syncAndClose fsyncs a file, and closes it even if the fsync fails.
-func syncAndClose(f syncCloser) error {
-	syncErr := f.Sync()
-	return errors.Join(syncErr, f.Close())
+	return atomicfile.SyncAndClose(f)
 }

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+
+	"github.com/semserver/semserver/internal/atomicfile"
 )
 
 const (
@@ -159,7 +161,7 @@ func loadIdentity(opts Options) (*IdentityStore, error) {
 
 	if id.ID == "" {
 		// An identity without a stable store counts as damage, so the stable store must be durable first.
-		if err := syncDir(opts.Dir); err != nil {
+		if err := atomicfile.SyncDir(opts.Dir); err != nil {
 			return nil, fmt.Errorf("fsync data directory: %w", err)
 		}
 		id = Identity{Format: formatVersion, ID: NewID(), LogSalt: NewID()}

@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/metadb"
+
+	"github.com/semserver/semserver/internal/atomicfile"
 )
 
 // ErrDamaged reports that a data directory has lost data that the node may have acknowledged.
@@ -258,7 +260,7 @@ func (s *Store) fsyncInherited() error {
 		return err
 	}
 	for _, dir := range []string{walDir, snapshotsDir, "."} {
-		if err := syncDir(filepath.Join(s.dir, dir)); err != nil {
+		if err := atomicfile.SyncDir(filepath.Join(s.dir, dir)); err != nil {
 			return err
 		}
 	}

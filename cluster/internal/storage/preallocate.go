@@ -12,6 +12,8 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
+
+	"github.com/semserver/semserver/internal/atomicfile"
 )
 
 const (
@@ -109,7 +111,7 @@ func (f *segmentFS) ensure(name string) error {
 	if err := spare.Truncate(allocatedSize(f.segmentBytes)); err != nil {
 		return errors.Join(err, spare.Close())
 	}
-	if err := syncAndClose(spare); err != nil {
+	if err := atomicfile.SyncAndClose(spare); err != nil {
 		return err
 	}
 
@@ -117,7 +119,7 @@ func (f *segmentFS) ensure(name string) error {
 		return err
 	}
 	f.haveSpare = false
-	return syncDir(f.dir)
+	return atomicfile.SyncDir(f.dir)
 }
 
 // trim shortens the file of a closed segment to its batches, unless that has been done.

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/internal/atomicfile"
 )
 
 // Names that raft.FileSnapshotStore uses.
@@ -47,7 +49,7 @@ func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, member
 	// Raft fsyncs the two files of a snapshot, and the parent of their directory. It never fsyncs the directory itself,
 	// so on some file systems a power cut might leave that empty. Both files exist by now.
 	dir := filepath.Join(s.dataDir, snapshotsDir, sink.ID()+partialSuffix)
-	if err := syncDir(dir); err != nil {
+	if err := atomicfile.SyncDir(dir); err != nil {
 		return nil, errors.Join(err, sink.Cancel(), os.RemoveAll(dir))
 	}
 

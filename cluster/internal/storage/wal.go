@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
+
+	"github.com/semserver/semserver/internal/atomicfile"
 )
 
 const walDir = "wal"
@@ -166,7 +168,7 @@ func (l *segmentList) eraseTornWrite(info types.SegmentInfo, scan segmentScan) e
 		return errors.Join(err, f.Close())
 	}
 	// Fsync even if nothing was torn: a killed process may have left its last batch in the page cache.
-	return syncAndClose(f)
+	return atomicfile.SyncAndClose(f)
 }
 
 // addSegment appends an empty segment that starts at baseIndex to state, and commits the result.
