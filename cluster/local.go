@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"slices"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 // LocalReader reads this node's copy of the state. It writes nothing to the log, and sends nothing to other nodes. Its
 // replies can be stale, for any length of time while the node is not ready. It is safe for concurrent use.
@@ -20,4 +24,29 @@ func (r LocalReader) Do(requests []semaphore.Request) []semaphore.Reply {
 		replies[i] = r.machine.state.Peek(request)
 	}
 	return replies
+}
+
+// skipToHolders starts each search for one holder at that holder's grant. This node's state may be stale, so it only
+// supplies the cursor, and the rows still come through the log. The log thus needs no request that an older node lacks.
+func (r LocalReader) skipToHolders(requests []semaphore.Request) []semaphore.Request {
+	if !slices.ContainsFunc(requests, startsSearch) {
+		return requests
+	}
+	r.machine.mu.Lock()
+	defer r.machine.mu.Unlock()
+
+	requests = slices.Clone(requests)
+	for i, request := range requests {
+		if startsSearch(request) {
+			search := request.(semaphore.Holders)
+			search.Cursor = r.machine.state.CursorBefore(search.Key, search.Holder)
+			requests[i] = search
+		}
+	}
+	return requests
+}
+
+func startsSearch(request semaphore.Request) bool {
+	search, ok := request.(semaphore.Holders)
+	return ok && search.Holder != "" && search.Cursor == 0
 }

@@ -159,7 +159,7 @@ func (n *Node) Do(requests []semaphore.Request) []semaphore.Reply {
 		return n.errorReplies(requests, err)
 	}
 
-	call, ready := n.batcher.Add(fitted)
+	call, ready := n.batcher.Add(n.Local().skipToHolders(fitted))
 	if ready {
 		n.wake()
 	}

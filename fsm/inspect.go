@@ -33,6 +33,19 @@ func (s *State) Peek(request semaphore.Request) semaphore.Reply {
 	return semaphore.Reply{Value: s.info(sem)}
 }
 
+// CursorBefore returns a cursor for semaphore.Holders that skips only the grants of other holders. Like Peek, it changes
+// nothing. Tokens only grow, so the cursor also holds for every later state, unless a backup replaces the semaphore.
+func (s *State) CursorBefore(key, holder string) uint64 {
+	sem := s.byName.get(key)
+	if sem == nil {
+		return 0
+	}
+	if g := sem.grants.find(holder); g != nil {
+		return uint64(g.token - 1)
+	}
+	return uint64(s.lastToken)
+}
+
 // checkToken answers whether a holder has a grant with exactly this token.
 func (s *State) checkToken(req *semaphore.Check) semaphore.Reply {
 	_, g := s.findGrant(req.Key, req.Holder, 0)

@@ -34,6 +34,24 @@ func TestScanListsSurvivingKeysExactlyOnce(t *testing.T) {
 	}
 }
 
+func TestCursorFromAStaleStateStillFindsTheHolder(t *testing.T) {
+	n := newNode(t)
+	take := func(holder string) semaphore.Request { return acquire(holder, 1, time.Hour, 0) }
+	cursors := map[string]uint64{"first": n.s.CursorBefore("k", "first")}
+	n.at(0, semaphore.Create{Key: "k", Capacity: 9}, take("first"), take("stays"), take("returns"))
+	for _, holder := range []string{"stays", "returns", "new"} {
+		cursors[holder] = n.s.CursorBefore("k", holder)
+	}
+	n.at(1, release("returns"), take("new"), take("returns"))
+
+	for holder, row := range map[string]int{"first": 0, "stays": 0, "new": 0, "returns": 1} {
+		page := n.one(n.at(2, semaphore.Holders{Key: "k", Cursor: cursors[holder], Count: 9})).(*semaphore.HolderPage)
+		if len(page.Rows) <= row || page.Rows[row].Holder != holder {
+			t.Errorf("got %+v, want %q in row %d", page.Rows, holder, row)
+		}
+	}
+}
+
 func TestHoldersAndWaitersAreListedInPages(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 25})

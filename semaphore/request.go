@@ -217,6 +217,9 @@ type Holders struct {
 	Count  int    // 1 … MaxCount
 	// WithSlots asks for HolderRow.Slots. A page of grants with many slots may then have fewer than Count rows.
 	WithSlots bool
+	// Holder, if not empty, is the only holder of interest. A backend skips the grants of others as far as it can, so the
+	// caller must still filter the rows and follow the cursor. It is not part of a log entry.
+	Holder string `msg:"-"`
 }
 
 // Waiters lists the waiters of all groups by arrival time minus priority, which is the order within each group.

@@ -21,6 +21,7 @@ type Call struct {
 	WaitDenied error      // why an Acquire may not wait, or nil; see DisableWait
 	Rows       int        // page size of a listing, such as SEM.HOLDERS; 0 for other requests
 	Match      *glob.Glob // MATCH of a listing, or nil
+	Holder     string     // HOLDER of SEM.HOLDERS, or empty
 	MayWait    bool       // the request is an Acquire with WAIT > 0
 	Details    bool       // the reply has named fields, because the command has DETAILS
 

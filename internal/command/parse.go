@@ -300,6 +300,7 @@ func parseHolders(p *Parser) semaphore.Request {
 	r := semaphore.Holders{Key: p.key()}
 	r.Cursor, r.Count = parsePage(p)
 	r.WithSlots = p.call.Details
+	r.Holder = p.call.Holder
 	return r
 }
 
@@ -352,6 +353,8 @@ func parsePage(p *Parser) (cursor uint64, count int) {
 			count = parseCount(p)
 		case "MATCH":
 			p.call.Match = glob.Compile(p.text("MATCH"))
+		case "HOLDER":
+			p.call.Holder = p.name("HOLDER")
 		case "DETAILS":
 			p.call.Details = true
 		}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/command"
-	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -57,7 +56,7 @@ func (s *Session) finish(call *command.Call, reply *semaphore.Reply) {
 
 	reply.Err = withCode(reply.Err)
 	if call.Rows > 0 {
-		reply.Value = s.filter(reply.Value, call.Match)
+		reply.Value = s.filter(reply.Value, call)
 	}
 }
 
@@ -71,8 +70,9 @@ func withCode(err error) error {
 }
 
 // filter removes the rows of a listing that do not match, and the keys that the user may not read. As in Redis's SCAN,
-// that happens after the page was read, so a search costs the backend no more than a listing. match may be nil.
-func (s *Session) filter(page any, match *glob.Glob) any {
+// that happens after the page was read, so a search costs the backend no more than a listing.
+func (s *Session) filter(page any, call *command.Call) any {
+	match := call.Match
 	matches := func(texts ...string) bool { return match == nil || slices.ContainsFunc(texts, match.Match) }
 
 	switch page := page.(type) {
@@ -81,6 +81,9 @@ func (s *Session) filter(page any, match *glob.Glob) any {
 		return &semaphore.KeyPage{Next: page.Next, Keys: keep(page.Keys, visible)}
 
 	case *semaphore.HolderPage:
+		if call.Holder != "" {
+			page = onlyHolder(page, call.Holder)
+		}
 		visible := func(r semaphore.HolderRow) bool { return matches(r.Holder, r.Label, r.Group) }
 		return &semaphore.HolderPage{Next: page.Next, Rows: keep(page.Rows, visible)}
 
@@ -94,4 +97,14 @@ func (s *Session) filter(page any, match *glob.Glob) any {
 // keep returns the rows that are visible. It reuses their array, which belongs to the reply.
 func keep[Row any](rows []Row, visible func(Row) bool) []Row {
 	return slices.DeleteFunc(rows, func(r Row) bool { return !visible(r) })
+}
+
+// onlyHolder removes the rows of other holders. A holder has one grant, so its row ends the listing.
+func onlyHolder(page *semaphore.HolderPage, holder string) *semaphore.HolderPage {
+	for _, row := range page.Rows {
+		if row.Holder == holder {
+			return &semaphore.HolderPage{Rows: []semaphore.HolderRow{row}}
+		}
+	}
+	return &semaphore.HolderPage{Next: page.Next}
 }

@@ -3,6 +3,7 @@ package e2e
 import (
 	"testing"
 
+	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/transcript"
 )
@@ -32,5 +33,28 @@ func TestCommandsTranscriptsOnCluster(t *testing.T) {
 				return addrs
 			})
 		})
+	}
+}
+
+func TestCommandsFindOneHolderWithoutPaging(t *testing.T) {
+	t.Parallel()
+	for mode, node := range map[string]*testserver.Node{
+		"cluster": testserver.Start(t),
+		"redis":   testserver.StartRedisMode(t, redisd.Run(t).URL()),
+	} {
+		c := node.Dial()
+		holders := []string{"a", "b", "\x00c", "d"}
+		for _, holder := range holders {
+			c.MustDo("SEM.ACQUIRE", "s", "CAPACITY", 9, "PERMITS", 2, "HOLDER", holder, "PERSIST")
+		}
+
+		for _, holder := range append(holders, "gone") {
+			page := c.MustDo("SEM.HOLDERS", "s", "HOLDER", holder, "COUNT", 1).([]any)
+			rows := page[1].([]any)
+			found := len(rows) == 1 && rows[0].([]any)[0] == holder
+			if page[0] != "0" || found != (holder != "gone") {
+				t.Errorf("%s: got %q, want the last page, with no holder but %q", mode, page, holder)
+			}
+		}
 	}
 }

@@ -322,6 +322,9 @@ func (s *Session) appendRequest(b []byte, op *Op) []byte {
 	case semaphore.Inspect:
 		return appendMap(b, fields{{"op", "info"}})
 	case semaphore.Holders:
+		if r.Holder != "" {
+			return appendMap(b, fields{{"op", "holders"}, {"only_member", memberOf(r.Holder)}, {"count", 1}, {"with_slots", r.WithSlots}})
+		}
 		return appendMap(b, fields{{"op", "holders"}, {"cursor", r.Cursor}, {"count", r.Count}, {"with_slots", r.WithSlots}})
 	case semaphore.Waiters:
 		return appendMap(b, fields{{"op", "waiters"}, {"cursor", r.Cursor}, {"count", r.Count}})

@@ -126,16 +126,21 @@ local function read_page(read_chunk, cursor, count)
   return page, cursor
 end
 
--- holders takes cursor, count and with_slots.
+-- holders takes count, with_slots, and either cursor or only_member.
 function Inspect.holders(request)
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
   end
-  if not begin(Listing.work(request.cursor, request.count)) then
+  if not begin(request.only_member and Work.RECORD or Listing.work(request.cursor, request.count)) then
     return 'deferred'
   end
 
-  local reader, is_sorted = Listing.reader(request.cursor)
+  local reader, is_sorted
+  if request.only_member then
+    reader = Listing.member_reader(request.only_member)
+  else
+    reader, is_sorted = Listing.reader(request.cursor)
+  end
   local grants, next_cursor = read_page(reader, request.cursor, request.count)
   local rows = {}
   for i, grant in ipairs(grants) do

@@ -276,4 +276,11 @@ function Listing.reader(cursor)
   return scan_reader, false
 end
 
+-- member_reader returns the reader of a listing that has at most the grant of one member.
+function Listing.member_reader(member)
+  return function()
+    return leased_grants({member}), 0
+  end
+end
+
 return Listing
