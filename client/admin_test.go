@@ -90,7 +90,7 @@ func holderPage(token int64) string {
 // The first copy of a repeated command can arrive after the caller's next change.
 func TestCommandIsRepeatedOnlyIfALateCopyIsHarmless(t *testing.T) {
 	t.Parallel()
-	const lookUp = "SEM.HOLDERS s CURSOR 0 MATCH h COUNT 500"
+	const lookUp = "SEM.HOLDERS s CURSOR 0 HOLDER h COUNT 16"
 	release := func(c *Client) error {
 		_, err := c.Release(t.Context(), "s", "h", AnyToken, ReleaseOptions{})
 		return err
@@ -117,6 +117,16 @@ func TestCommandIsRepeatedOnlyIfALateCopyIsHarmless(t *testing.T) {
 			replies:  []string{holderPage(7), testutil.HangUp, one},
 			commands: []string{lookUp, "SEM.RELEASE s h TOKEN 7", "SEM.RELEASE s h TOKEN 7"},
 		},
+		"release through a server that cannot look up one holder": {
+			call:     release,
+			replies:  []string{"-ERR syntax error\r\n", holderPage(7), one},
+			commands: []string{lookUp, "SEM.HOLDERS s CURSOR 0 COUNT 500", "SEM.RELEASE s h TOKEN 7"},
+		},
+		"release whose first page is empty": {
+			call:     release,
+			replies:  []string{"*2\r\n+5\r\n*0\r\n", holderPage(7), one},
+			commands: []string{lookUp, "SEM.HOLDERS s CURSOR 5 HOLDER h COUNT 32", "SEM.RELEASE s h TOKEN 7"},
+		},
 		"release without permission to list": {
 			call:     release,
 			replies:  []string{denied, testutil.HangUp, one},
@@ -128,6 +138,14 @@ func TestCommandIsRepeatedOnlyIfALateCopyIsHarmless(t *testing.T) {
 			replies:  []string{holderPage(0), uncertain, one},
 			commands: []string{lookUp, "SEM.RELEASE s h"},
 			want:     ErrUncertain,
+		},
+		"first holders": {
+			call: func(c *Client) error {
+				_, err := c.FirstHolders(t.Context(), "s", 2)
+				return err
+			},
+			replies:  []string{testutil.HangUp, holderPage(7)},
+			commands: []string{"SEM.HOLDERS s CURSOR 0 COUNT 2", "SEM.HOLDERS s CURSOR 0 COUNT 2"},
 		},
 		"cancel": {
 			call:     cancel,

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"strings"
 	"time"
 )
 
-// pageSize is the number of rows requested at a time.
-const pageSize = 500
+const (
+	// pageSize is the number of rows requested at a time.
+	pageSize = 500
+	// searchPageSize replaces it for the first page of a search, which starts at or near its row.
+	searchPageSize = 16
+)
 
 // HolderInfo describes a current grant.
 // Unstable: it may change in any release.
@@ -88,16 +91,50 @@ func (c *Client) Holders(ctx context.Context, name string) iter.Seq2[HolderInfo,
 	})
 }
 
+// FirstHolders returns the first n grants that [Client.Holders] lists, or all if there are fewer, and fetches few others.
+// Unstable: it may change in any release.
+func (c *Client) FirstHolders(ctx context.Context, name string, n int) ([]HolderInfo, error) {
+	return c.firstHolders(ctx, name, n, n)
+}
+
+// firstHolders returns up to n rows of SEM.HOLDERS with the given options. count is the size of the first page. A page
+// can be empty although more follow, so each is twice as large as the one before.
+func (c *Client) firstHolders(ctx context.Context, name string, n, count int, options ...any) ([]HolderInfo, error) {
+	var holders []HolderInfo
+	cursor := "0"
+	for len(holders) < n {
+		count = min(count, pageSize)
+		args := append([]any{"SEM.HOLDERS", name, "CURSOR", cursor}, options...)
+		next, rows, err := fetchRows[HolderInfo](ctx, c, count, args...)
+		if err != nil {
+			return nil, err
+		}
+
+		holders = append(holders, rows...)
+		if next == "0" {
+			break
+		}
+		cursor = next
+		count *= 2
+	}
+	return holders[:min(n, len(holders))], nil
+}
+
 // findHolder returns the grant of one holder, and reports whether there is one.
 func (c *Client) findHolder(ctx context.Context, name, holder string) (HolderInfo, bool, error) {
-	// MATCH only saves traffic, so it may match too much. A special character becomes "?", because escaping it could make
-	// the pattern longer than the server accepts.
-	pattern := strings.NewReplacer("*", "?", "[", "?", `\`, "?").Replace(holder)
-	candidates := paginate(func(cursor string) (string, []HolderInfo, error) {
-		return fetchPage[HolderInfo](ctx, c, "SEM.HOLDERS", name, "CURSOR", cursor, "MATCH", pattern)
-	})
+	rows, err := c.firstHolders(ctx, name, 1, searchPageSize, "HOLDER", holder)
+	if errors.Is(err, &Error{Code: "ERR"}) {
+		return c.scanForHolder(ctx, name, holder) // a server that is not yet upgraded has no option HOLDER
+	}
+	if err != nil || len(rows) == 0 {
+		return HolderInfo{}, false, err
+	}
+	return rows[0], true, nil
+}
 
-	for candidate, err := range candidates {
+// scanForHolder is like findHolder, but reads the grants of all others too.
+func (c *Client) scanForHolder(ctx context.Context, name, holder string) (HolderInfo, bool, error) {
+	for candidate, err := range c.Holders(ctx, name) {
 		if err != nil {
 			return HolderInfo{}, false, err
 		}
@@ -184,7 +221,12 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 
 // fetchPage runs a command that replies with a cursor and a list of rows.
 func fetchPage[T any](ctx context.Context, c *Client, args ...any) (next string, rows arrayOf[T], err error) {
-	result, err := c.failover.exec(ctx, ordinary, readOnly, append(args, "COUNT", pageSize))
+	return fetchRows[T](ctx, c, pageSize, args...)
+}
+
+// fetchRows is like fetchPage, for a page of about count rows.
+func fetchRows[T any](ctx context.Context, c *Client, count int, args ...any) (next string, rows arrayOf[T], err error) {
+	result, err := c.failover.exec(ctx, ordinary, readOnly, append(args, "COUNT", count))
 	if err != nil {
 		return "", nil, err
 	}
