@@ -215,12 +215,11 @@ func (p *progress) poll(ctx context.Context, holder string) {
 
 // queueState is what a progress report shows.
 type queueState struct {
-	position    int64 // 0 if the request is not queued
-	info        client.Info
-	reason      client.WaitReason   // that of the request's group if it is known, and otherwise that of the semaphore
-	nextStart   time.Duration       // until the semaphore and the group allow a grant
-	holders     []client.HolderInfo // at most shownHolders
-	moreHolders bool
+	position  int64 // 0 if the request is not queued
+	info      client.Info
+	reason    client.WaitReason   // that of the request's group if it is known, and otherwise that of the semaphore
+	nextStart time.Duration       // until the semaphore and the group allow a grant
+	holders   []client.HolderInfo // at most shownHolders
 }
 
 func (p *progress) inspect(ctx context.Context, holder string) (queueState, error) {
@@ -239,17 +238,8 @@ func (p *progress) inspect(ctx context.Context, holder string) (queueState, erro
 		queue.nextStart = max(info.NextStart, group.NextStart)
 	}
 
-	for h, err := range p.client.Holders(ctx, p.claim.Name) {
-		if err != nil {
-			return queueState{}, err
-		}
-		if len(queue.holders) == shownHolders {
-			queue.moreHolders = true
-			break
-		}
-		queue.holders = append(queue.holders, h)
-	}
-	return queue, nil
+	queue.holders, err = p.client.FirstHolders(ctx, p.claim.Name, int(min(shownHolders, info.Holders)))
+	return queue, err
 }
 
 // findGroup looks for the request's group, which can wait for another reason than the other groups. The report can
@@ -314,8 +304,8 @@ func (q queueState) text(waited, limit time.Duration) string {
 	if len(holders) > 0 {
 		text += "; held by " + strings.Join(holders, ", ")
 	}
-	if q.moreHolders {
-		text += fmt.Sprintf(" and %d more", max(1, q.info.Holders-shownHolders))
+	if len(holders) == shownHolders && q.info.Holders > shownHolders {
+		text += fmt.Sprintf(" and %d more", q.info.Holders-shownHolders)
 	}
 	return text
 }
