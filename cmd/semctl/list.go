@@ -18,9 +18,11 @@ type listOptions struct {
 func newListCommand(a *app) *cobra.Command {
 	var opts listOptions
 	cmd := &cobra.Command{
-		Use:               "list [PATTERN]",
-		Short:             "List semaphores, and why their requests wait",
-		Long:              "List all semaphores, or those whose names match a glob pattern.",
+		Use:   "list [PATTERN]",
+		Short: "List semaphores, and why their requests wait",
+		Long: `List all semaphores, or those whose names match a glob pattern.
+
+WAIT REASON also names what stops all grants while nobody waits, such as a pause.`,
 		Example:           "  semctl list 'customer:*'",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -52,14 +54,41 @@ func semaphoreRow(info client.Info) row {
 		oldest = oldestWait(info)
 	}
 
-	// A recovery stops all grants. Show it even if there are no waiters, because requests without WAIT are refused too.
-	var reason any = info.WaitReason
-	if info.Recovery != 0 {
-		reason = "recovery"
-	}
 	return row{
-		info.Name, info.Capacity, info.InUse, info.Waiters, oldest, reason,
+		info.Name, info.Capacity, info.InUse, info.Waiters, oldest, obstacle(info),
 		info.Available, info.Holders, unlessZero(info.Paused),
+	}
+}
+
+// obstacle returns the wait reason to show. The server names one only if there are waiters. But requests without WAIT are
+// refused too, so a semaphore that grants nothing must not look free.
+func obstacle(info client.Info) client.WaitReason {
+	if info.Recovery != 0 {
+		return "recovery"
+	}
+
+	hasReason := info.WaitReason != client.WaitNone
+	if hasReason && info.WaitReason != client.WaitCapacity {
+		return info.WaitReason
+	}
+
+	isFull := info.InUse >= info.Capacity // which the other columns show
+	noneIsFree := !isFull && info.Available == 0
+	switch {
+	case info.Paused > 0:
+		return client.WaitPause
+	case noneIsFree && info.Quarantined > 0:
+		return "quarantine"
+	case noneIsFree && info.Missing > 0:
+		return "missing"
+	case hasReason || isFull || info.NextStart == 0:
+		return info.WaitReason
+	case info.Settings.Rate == nil:
+		return client.WaitBudget
+	case info.Settings.Budget != nil && info.BudgetAvailable <= 0:
+		return client.WaitBudget
+	default:
+		return client.WaitRate
 	}
 }
 
