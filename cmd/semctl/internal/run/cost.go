@@ -3,11 +3,15 @@
 package run
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 // maxCostFileBytes limits how much of a cost file semctl reads. It is far more than a number needs.
@@ -16,14 +20,20 @@ const maxCostFileBytes = 256
 // createCostFile creates the file to which the job can write its real cost. The caller must pass it to settle. It
 // returns nil if the request has no cost. It also does after a failure, which need not stop the job.
 //
-// The file stays open, so that the job cannot make semctl read something else, such as a pipe that blocks.
+// The file gets a private directory. The job may replace it, and other users must not.
 func (r *Runner) createCostFile() *os.File {
 	if !r.cfg.HasCost {
 		return nil
 	}
 
-	file, err := os.CreateTemp("", "semctl-cost-")
+	dir, err := os.MkdirTemp("", "semctl-cost-")
 	if err != nil {
+		r.reportUnsettled(err)
+		return nil
+	}
+	file, err := os.OpenFile(filepath.Join(dir, "cost"), os.O_CREATE|os.O_RDONLY, 0o600)
+	if err != nil {
+		_ = os.Remove(dir)
 		r.reportUnsettled(err)
 		return nil
 	}
@@ -35,9 +45,9 @@ func (r *Runner) settle(held claims, file *os.File) {
 	if file == nil {
 		return
 	}
-	content, err := io.ReadAll(io.LimitReader(file, maxCostFileBytes))
+	content, err := readCostFile(file)
 	_ = file.Close()
-	_ = os.Remove(file.Name()) // the job may have removed it
+	_ = os.RemoveAll(filepath.Dir(file.Name()))
 	if err != nil {
 		r.reportUnsettled(err)
 		return
@@ -55,6 +65,29 @@ func (r *Runner) settle(held claims, file *os.File) {
 	for _, c := range held {
 		c.permit.Settle(cost)
 	}
+}
+
+// readCostFile reads the file that now has the name of created, because the job may have renamed another onto it. If the
+// job has moved it away instead, it reads created.
+func readCostFile(created *os.File) ([]byte, error) {
+	// Opening a pipe would block, and the permits with it.
+	file, err := os.OpenFile(created.Name(), os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return io.ReadAll(io.LimitReader(created, maxCostFileBytes))
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = file.Close() }() // read-only
+
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, errors.New("SEM_COST_FILE is not a regular file")
+	}
+	return io.ReadAll(io.LimitReader(file, maxCostFileBytes))
 }
 
 func (r *Runner) reportUnsettled(err error) {
