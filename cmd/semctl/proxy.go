@@ -205,7 +205,7 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 
 	for _, path := range opts.config.Exempt {
 		if !strings.HasPrefix(path, "/") || strings.ContainsAny(path, "*?") {
-			return errors.New("--exempt must be an exact path without a query, such as /health")
+			return fmt.Errorf("--exempt %q must be an exact path without a query, such as /health", withoutSecrets(path))
 		}
 	}
 
@@ -362,6 +362,16 @@ func (opts *proxyOptions) openListeners(ctx context.Context, logger *slog.Logger
 
 	logger.Info("listening", details...)
 	return listener, monitor, nil
+}
+
+// withoutSecrets describes a value of --exempt for an error. It leaves out a query, and all of a URL but its scheme.
+func withoutSecrets(path string) string {
+	for _, separator := range []string{"?", "://"} {
+		if before, _, found := strings.Cut(path, separator); found {
+			path = before + separator + "..."
+		}
+	}
+	return path
 }
 
 // withoutPath describes the upstream for the log. Its path can be a secret, as with a webhook or Telegram's /botTOKEN.
