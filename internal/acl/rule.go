@@ -78,6 +78,9 @@ func (u *User) applyKeyword(rule string) bool {
 		*u = User{Name: u.Name}
 	case "allchannels", "resetchannels", "sanitize-payload", "skip-sanitize-payload", "clearselectors":
 		// Accepted because Redis writes them to its ACL files.
+	case "alldbs":
+		// Valkey writes this for every user. Its rules that restrict the databases stay errors, because nothing would
+		// enforce them.
 	default:
 		return false
 	}

@@ -32,6 +32,7 @@ func TestCommandRules(t *testing.T) {
 		{"+set|force -set +set", "set"},
 		{"+@all -set|force +set", "get set client client|id client|kill clients"},
 		{"+@all reset", ""},
+		{"sanitize-payload resetchannels alldbs -@all +get", "get"},
 	} {
 		u := parse(t, "user a "+c.rules).Find("a")
 		if got := allowed(u); got != c.want {

@@ -49,6 +49,7 @@ func TestParseErrors(t *testing.T) {
 		"user a -client|nosuch": "unknown command",
 		"user a +":              "unknown command",
 		"user a (~a +get)":      "selectors are not supported",
+		"user a resetdbs":       "syntax error",
 		"user a secret":         `rule "s...": syntax error`,
 		"user a <secret":        `rule "<...": no such password`,
 		"user a %X~a":           "syntax error",
