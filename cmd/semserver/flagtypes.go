@@ -102,8 +102,10 @@ func address(p *string) flagValue {
 	})
 }
 
+// choice accepts the choices, which are in lower case, in any case. The log itself prints INFO.
 func choice[T ~string](p *T, choices ...string) flagValue {
 	return scalar(p, strings.Join(choices, "|"), "one of "+strings.Join(choices, ", "), func(s string) (T, bool) {
+		s = strings.ToLower(s)
 		return T(s), slices.Contains(choices, s)
 	})
 }
@@ -111,6 +113,7 @@ func choice[T ~string](p *T, choices ...string) flagValue {
 // yesNo is a boolean in the style of redis.conf.
 func yesNo(p *bool) flagValue {
 	v := scalar(p, "yes|no", "yes or no", func(s string) (value, ok bool) {
+		s = strings.ToLower(s)
 		return s == "yes", s == "yes" || s == "no"
 	})
 	v.defaultText = "no"

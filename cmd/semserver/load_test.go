@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -151,6 +152,13 @@ func TestVariablesOfKubernetesServicesAreIgnored(t *testing.T) {
 	}
 	c, _ := mustLoad(t, "", env...)
 	equal(t, "unknown variables", c.unknownEnv, nil)
+}
+
+func TestWordsAreTakenInAnyCase(t *testing.T) {
+	c, _ := mustLoad(t, "--log-format=JSON --config="+writeFile(t, "log-level: WARN\nprotected-mode: No"))
+	equal(t, "format", c.logFormat, "json")
+	equal(t, "level", c.level.Level(), slog.LevelWarn)
+	equal(t, "protected mode", c.server.Protected, false)
 }
 
 func TestInvalidFile(t *testing.T) {
