@@ -175,12 +175,12 @@ func TestInvalidFile(t *testing.T) {
 		"listen:":                 "expected a single value",
 		"join: [[a]]":             "expected a single value",
 		"\nhold: soon":            `line 2: hold: invalid value "soon"`,
-		"hold: 1s\nhold: 2s":      "already defined",
+		"hold: 1s\nhold: 2s":      "line 2: hold is given twice, first on line 1",
 	} {
 		wantError(t, want, "--config "+writeFile(t, text))
 	}
 	wantError(t, "no such file", "--config /nowhere")
-	wantError(t, "--config /dev/zero", "--config /dev/zero")
+	wantError(t, "--config /dev/zero: the file is larger than 4 MiB", "--config /dev/zero")
 }
 
 func TestSettingsOfTheOtherModeAreRejected(t *testing.T) {

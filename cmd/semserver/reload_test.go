@@ -53,6 +53,23 @@ func TestReloadOfAnInvalidFileChangesNothing(t *testing.T) {
 	}
 }
 
+func TestReloadRefusesALargeMistakeBriefly(t *testing.T) {
+	file := writeFile(t, "{}")
+	cfg, _ := mustLoad(t, "--config="+file)
+	long := strings.Repeat("é", 50_000)
+	for want, mistake := range map[string]string{
+		"line 2: semaphores is given twice": strings.Repeat("semaphores: []\n", 300),
+		"unknown setting":                   "? " + long + "\n: 1",
+		"expected a duration":               "hold: " + long,
+		"write the full path":               "data-dir: ~" + long,
+	} {
+		log := reloadWith(t, newApp(cfg), file, mistake, "configuration not reloaded", want)
+		if len(log) > maxErrorBytes {
+			t.Errorf("%s: got a log of %d bytes", want, len(log))
+		}
+	}
+}
+
 func TestReloadOfAnEmptyFileKeepsTheTemplates(t *testing.T) {
 	file := writeFile(t, "# generated")
 	running := mustStart(t, "--data-dir="+t.TempDir())

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-const (
-	maxSize      = 4 << 20 // bytes per file
-	pollInterval = 2 * time.Second
-)
+// MaxSize limits the bytes of a file that a running server loads, so that a wrong file cannot use up its memory.
+const MaxSize = 4 << 20
+
+const pollInterval = 2 * time.Second
 
 // Watcher watches a set of files that are loaded together. It is safe for concurrent use.
 type Watcher struct {
@@ -122,8 +122,8 @@ func readBounded(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if info.Size() > maxSize || !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s must be a regular file of at most %d MiB", path, maxSize>>20)
+	if info.Size() > MaxSize || !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s must be a regular file of at most %d MiB", path, MaxSize>>20)
 	}
 	return os.ReadFile(path)
 }
