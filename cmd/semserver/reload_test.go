@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"log/slog"
 	"os"
 	"strings"
@@ -56,9 +57,14 @@ func TestReloadOfAnInvalidFileChangesNothing(t *testing.T) {
 func TestReloadRefusesALargeMistakeBriefly(t *testing.T) {
 	file := writeFile(t, "{}")
 	cfg, _ := mustLoad(t, "--config="+file)
+	templates := []byte("semaphores:")
+	for i := range 3000 {
+		templates = fmt.Appendf(templates, "\n- match: t%d", i)
+	}
 	long := strings.Repeat("é", 50_000)
 	for want, mistake := range map[string]string{
 		"line 2: semaphores is given twice": strings.Repeat("semaphores: []\n", 300),
+		"at most 1000 templates":            string(templates),
 		"unknown setting":                   "? " + long + "\n: 1",
 		"expected a duration":               "hold: " + long,
 		"write the full path":               "data-dir: ~" + long,

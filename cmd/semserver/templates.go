@@ -15,7 +15,11 @@ import (
 
 // loadTemplates reads the section "semaphores" of the file.
 func (c *config) loadTemplates(section *yaml.Node) error {
-	entries, err := semfile.ParseTemplates(section)
+	// One template too many is enough for checkServer to refuse the file. Parsing thousands more would only cost memory.
+	list := *section
+	list.Content = list.Content[:min(len(list.Content), semaphore.MaxTemplates+1)]
+
+	entries, err := semfile.ParseTemplates(&list)
 	if err != nil {
 		return err
 	}
