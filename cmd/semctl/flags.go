@@ -57,10 +57,10 @@ func (repeatable) GetSlice() []string { return nil }
 
 func durationAtLeast(minimum time.Duration) parser[time.Duration] {
 	return func(s string) (time.Duration, error) {
-		d, err := time.ParseDuration(s)
+		d, err := semfile.ParseTime(s)
 		switch {
 		case err != nil:
-			return 0, semfile.InvalidDuration(s)
+			return 0, err
 		case d < minimum:
 			return 0, fmt.Errorf("must be at least %v", minimum)
 		}

@@ -47,7 +47,7 @@ Connection flags can also be set in the environment. Use SEMSERVER_ADDR,
 SEMSERVER_USER and SEMSERVER_PASSWORD_FILE. The other variables start with
 SEMCTL_, such as SEMCTL_TLS_CA for --tls-ca.
 
-Durations need a unit: 300ms, 5s, 1h30m.`,
+Durations need a unit: 300ms, 5s, 1h30m, 7d.`,
 		Example: `  semctl run --sem backup --capacity 3 -- ./backup.sh
   semctl holders backup`,
 		Version:       version.Describe(),

@@ -14,8 +14,8 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-const resizeHelp = `Change the capacity, the given settings, or both. The value 0 switches a setting
-off.
+const resizeHelp = `Change the capacity, the given settings, or both. The value 0 or none switches a
+setting off.
 
 Clients can state a capacity when they acquire. Once you set one here, the
 server ignores theirs until you delete the semaphore, and with it its settings.

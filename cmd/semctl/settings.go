@@ -21,8 +21,8 @@ func defineSettings(flags *pflag.FlagSet, s *client.Settings) {
 	define(flags, &s.MaxHold, "max-hold", "", parse, "maximum `time` to hold a permit, including renewals")
 	define(flags, &s.Quarantine, "quarantine", "", parse, "`time` before an expired permit is granted again")
 	define(flags, &s.Idle, "idle", "", parse, "delete the semaphore after this much idle `time`")
-	define(flags, &s.GroupLimit, "group-limit", "", optional(semfile.ParseCount), "at most `n` permits per group; 0 for no limit")
-	define(flags, &s.MaxWaiters, "max-waiters", "", optional(semfile.ParseCount), "at most `n` waiters per group; 0 for no limit")
+	define(flags, &s.GroupLimit, "group-limit", "", optional(semfile.ParseLimit), "at most `n` permits per group; 0 for no limit")
+	define(flags, &s.MaxWaiters, "max-waiters", "", optional(semfile.ParseLimit), "at most `n` waiters per group; 0 for no limit")
 }
 
 // semaphoreBuckets are the flags for the rate and the budget of a semaphore, and for the defaults of its groups.

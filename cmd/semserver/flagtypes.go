@@ -62,8 +62,8 @@ func integer[T int | int64](p *T) flagValue {
 }
 
 func duration(p *time.Duration) flagValue {
-	v := scalar(p, "TIME", "a duration such as 300ms, 5s or 1h30m", func(s string) (time.Duration, bool) {
-		d, err := time.ParseDuration(s)
+	v := scalar(p, "TIME", "a duration such as 300ms, 5s, 1h30m or 7d", func(s string) (time.Duration, bool) {
+		d, err := semfile.ParseTime(s)
 		return d, err == nil && d >= 0
 	})
 	v.defaultText = semfile.FormatDuration(*p)

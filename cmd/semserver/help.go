@@ -30,7 +30,7 @@ Run "semserver --help-all" for all flags, and "semctl --help" to use the server.
 const fullHelpFooter = `
 Each setting also has an environment variable (SEMSERVER_MAX_CLIENTS for --max-clients) and a key in
 the --config file. Flags override the environment, which overrides the file.
-Write a TIME as 300ms, 5s or 1h30m, and a SIZE as 512MiB or 2GB.
+Write a TIME as 300ms, 5s, 1h30m or 7d, and a SIZE as 512MiB or 2GB.
 `
 
 // helpWidth is the column at which the descriptions of flags wrap.

@@ -24,6 +24,14 @@ semaphores:
 	})
 }
 
+func TestFlagsAndTemplatesTakeDays(t *testing.T) {
+	file := writeFile(t, "semaphores: [{match: a, lease: 7d}]")
+	c, _ := mustLoad(t, "--max-lease=7d --config="+file)
+
+	equal(t, "--max-lease", c.server.MaxLease, 168*time.Hour)
+	equal(t, "lease", c.server.Templates[0].Template.Settings.Lease.Value, 168*time.Hour)
+}
+
 func TestInvalidTemplateNamesItsLine(t *testing.T) {
 	const redis = "--redis=redis://localhost"
 	for _, tt := range []struct{ want, flags, entry string }{

@@ -19,8 +19,8 @@ func (e *Entry) keys() []key {
 		durationKey("max-hold", &s.MaxHold),
 		durationKey("quarantine", &s.Quarantine),
 		durationKey("idle", &s.Idle),
-		intKey("group-limit", &s.GroupLimit, ParseCount),
-		intKey("max-waiters", &s.MaxWaiters, ParseCount),
+		intKey("group-limit", &s.GroupLimit, ParseLimit),
+		intKey("max-waiters", &s.MaxWaiters, ParseLimit),
 		bucketKeys("rate", &s.Rate, semaphore.NewRate),
 		bucketKeys("budget", &s.Budget, semaphore.NewBudget),
 		bucketKeys("group-rate", &s.GroupRate, semaphore.NewRate),
@@ -32,7 +32,7 @@ func (e *Entry) keys() []key {
 // keys is like Entry.keys.
 func (g *Group) keys() []key {
 	return slices.Concat(
-		intKey("limit", &g.Limit, ParseCount),
+		ownLimitKey("limit", &g.Limit),
 		intKey("weight", &g.Weight, ParseWeight),
 		bucketKeys("rate", &g.Rate, semaphore.NewRate),
 		bucketKeys("budget", &g.Budget, semaphore.NewGroupBudget),
@@ -63,6 +63,19 @@ func intKey(name string, field *semaphore.OptionalInt, parse func(string) (int64
 			return strconv.FormatInt(field.Value, 10)
 		},
 	}}
+}
+
+// ownLimitKey is for the limit of a group. There, 0 stops the group, so "none" must leave the field unset.
+func ownLimitKey(name string, field *semaphore.OptionalInt) []key {
+	keys := intKey(name, field, ParseCount)
+	parseNumber := keys[0].parse
+	keys[0].parse = func(text string) error {
+		if isNone(text) {
+			return nil
+		}
+		return parseNumber(text)
+	}
+	return keys
 }
 
 func durationKey(name string, field *semaphore.OptionalDuration) []key {
@@ -120,6 +133,9 @@ func bucketKeys(name string, field *semaphore.OptionalRate, newBucket func(int64
 		name:    name + "-burst",
 		implied: isDefault,
 		parse: func(text string) (err error) {
+			if isNone(text) {
+				return nil
+			}
 			if field.Amount == 0 {
 				return fmt.Errorf("requires a %s above 0", name)
 			}

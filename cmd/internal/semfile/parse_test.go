@@ -65,6 +65,33 @@ semaphores:
 	}
 }
 
+// wantSameEntries checks that two files mean the same.
+func wantSameEntries(t *testing.T, file, plain string) {
+	t.Helper()
+	got, err := Parse(strings.NewReader(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, err := Parse(strings.NewReader(plain))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !reflect.DeepEqual(withoutPositions(got), withoutPositions(want)) {
+		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+}
+
+func TestNoneSwitchesOffButDoesNotStopAGroup(t *testing.T) {
+	wantSameEntries(t, `
+semaphores:
+  - {name: a, capacity: 1, idle: none, rate: none, rate-burst: none, group-limit: none, max-waiters: None,
+     groups: [{name: g, limit: none, budget: none}]}
+`, `
+semaphores:
+  - {name: a, capacity: 1, idle: 0, rate: 0, group-limit: 0, max-waiters: 0, groups: [{name: g, budget: 0}]}
+`)
+}
+
 func TestParseNamesTheLine(t *testing.T) {
 	const start = "semaphores:\n- name: a\n  capacity: 1\n"
 	for _, test := range []struct{ file, want string }{
@@ -84,6 +111,7 @@ func TestParseNamesTheLine(t *testing.T) {
 		{start + "- b", `line 4: expected keys and values, starting with "name:"`},
 		{start + "- capacity: 1", "line 4: name is missing"},
 		{start + "- name: b", "line 4: capacity is missing"},
+		{start + "- {name: b, capacity: none}", `line 4: invalid capacity "none"`},
 		{start + "- match: b*", `line 4: "match" makes a template, which belongs in the server's --config file`},
 		{start + "- nmae: b", `line 4: unknown key "nmae"; expected one of: name, capacity, lease,`},
 		{"semaphores:\n\t- name: a", "line 2: invalid YAML: found character that cannot start any token; indent with spaces"},

@@ -16,6 +16,17 @@ import (
 // ParseCount parses a number of permits or waiters, 0 or more.
 func ParseCount(text string) (int64, error) { return parseInt(text, 0, semaphore.MaxCapacity) }
 
+// ParseLimit is like ParseCount, for a setting that 0 or "none" switches off.
+func ParseLimit(text string) (int64, error) {
+	if isNone(text) {
+		return 0, nil
+	}
+	return ParseCount(text)
+}
+
+// isNone reports whether text is the word that semctl prints for a setting that is off.
+func isNone(text string) bool { return strings.EqualFold(text, "none") }
+
 // ParseWeight parses the weight of a group.
 func ParseWeight(text string) (int64, error) { return parseInt(text, 1, semaphore.MaxWeight) }
 
@@ -33,30 +44,26 @@ func parseInt(text string, low, high int64) (int64, error) {
 	return n, nil
 }
 
-// ParseDuration parses a setting such as "1h30m", or "0". It rounds up to whole milliseconds, the unit of the protocol.
+// ParseDuration parses a setting such as "1h30m", which "0" or "none" switches off. It rounds up to whole milliseconds,
+// the unit of the protocol.
 func ParseDuration(text string) (time.Duration, error) {
+	if isNone(text) {
+		return 0, nil
+	}
 	return parseDuration(text, 0, semaphore.MaxDuration)
 }
 
 func parseDuration(text string, low, high time.Duration) (time.Duration, error) {
-	d, err := time.ParseDuration(text)
+	d, err := ParseTime(text)
 	switch {
 	case err != nil:
-		return 0, InvalidDuration(text)
+		return 0, err
 	case d < low:
 		return 0, fmt.Errorf("must be at least %s", FormatDuration(low))
 	case d > high:
 		return 0, fmt.Errorf("must be at most %s", FormatDuration(high))
 	}
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond), nil
-}
-
-// InvalidDuration returns the error for a text that [time.ParseDuration] rejects.
-func InvalidDuration(text string) error {
-	if regexp.MustCompile(`^[\d.]* ?d(ays?)?(\d|\b)`).MatchString(text) {
-		return errors.New("must not be in days; write 24h for a day")
-	}
-	return errors.New("must be a duration such as 300ms, 5s or 1h30m")
 }
 
 // FormatDuration is like Duration.String, but writes "1h" instead of "1h0m0s".
@@ -71,14 +78,21 @@ func FormatDuration(d time.Duration) string {
 	return text
 }
 
-// ParseRate parses a rate or budget such as "950/1m". For "0", which means no limit, both results are 0.
+var bareUnit = regexp.MustCompile(`^[a-z]+$`)
+
+// ParseRate parses a rate or budget such as "10/s" or "950/5m". For "0" and "none", which mean no limit, both results are 0.
 func ParseRate(text string) (amount int64, period time.Duration, err error) {
-	if text == "0" {
+	if text == "0" || isNone(text) {
 		return 0, 0, nil
 	}
 	amountText, periodText, found := strings.Cut(text, "/")
 	if !found {
-		return 0, 0, errors.New("must be an amount per period, such as 950/1m or 50000/24h, or 0")
+		return 0, 0, errors.New("must be an amount per period, such as 10/s or 950/5m, or none")
+	}
+	amountText = strings.TrimSpace(amountText)
+	periodText = strings.TrimSpace(periodText)
+	if bareUnit.MatchString(periodText) {
+		periodText = "1" + periodText
 	}
 
 	amount, err = ParseAmount(amountText)
