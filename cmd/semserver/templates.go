@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -23,6 +24,8 @@ func (c *config) loadTemplates(section *yaml.Node) error {
 	if err != nil {
 		return err
 	}
+
+	var text strings.Builder
 	for _, entry := range entries {
 		if entry.MinToken != 0 {
 			return entry.Errorf("min-token", "a template cannot have a min-token; set it with semctl apply")
@@ -30,9 +33,12 @@ func (c *config) loadTemplates(section *yaml.Node) error {
 
 		template := &semaphore.Template{Capacity: entry.Capacity, Settings: entry.Settings}
 		c.server.Templates = append(c.server.Templates, command.TemplateRule{Pattern: entry.Name, Template: template})
+		fmt.Fprintf(&text, "%q %v ", entry.Name, *template)
+	}
 
-		// A reload compares this text. The section's own text would hide a change in an anchor outside of it.
-		c.fromFile[semfile.Section] += fmt.Sprintf("%q %v ", entry.Name, *template)
+	// A reload compares this text. The section's own text would hide a change in an anchor outside of it.
+	if len(entries) > 0 {
+		c.fromFile[semfile.Section] = text.String()
 	}
 	c.fileTemplates = entries
 	return nil

@@ -14,6 +14,8 @@
 // The keys are the flags of "semctl create" and "semctl group". Those flags use the parsers in value.go too, so a value
 // has one syntax. To add a setting, add a line to a table in keys.go.
 //
+// Aliases and merges ("<<: *defaults") work as in YAML 1.1. They cannot make the time grow faster than the file.
+//
 // Parsing is strict, because a misspelled limit would be no limit. An error names its line, and the caller adds the
 // name of the file.
 package semfile

@@ -1,20 +1,14 @@
 package semfile
 
 import (
-	"bytes"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
-	"sort"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/semserver/semserver/internal/glob"
-	"github.com/semserver/semserver/semaphore"
 )
 
 // Section is the top-level key under which the entries stand.
@@ -31,119 +25,69 @@ func Parse(r io.Reader) ([]Entry, error) {
 		return nil, errors.New("the file is empty")
 	}
 
-	top, err := readMapping(root, []string{Section})
+	top, err := newMappingReader([]string{Section}).read(withoutAnchors(root))
 	if err != nil {
 		return nil, err
 	}
 	if top.values[Section] == nil {
 		return nil, errorAt(top.Line, "%s is missing", Section)
 	}
-	return parseSemaphores(top.values[Section])
+	return parseList(top.values[Section], Section, newParser("name", "groups").parseSemaphore)
 }
 
-// Decode returns the root of the only YAML document in r, or nil if there is none. A syntax error names its line.
-func Decode(r io.Reader) (*yaml.Node, error) {
-	// Stop reading at the first error, because the wrong file may be huge or endless.
-	var consumed bytes.Buffer
-	documents, err := decodeAll(io.TeeReader(r, &consumed))
-	switch {
-	case err != nil:
-		return nil, locate(consumed.Bytes(), err)
-	case len(documents) == 0:
-		return nil, nil
-	case len(documents) > 1:
-		return nil, errorAt(documents[1].Line, "expected a single YAML document")
+// withoutAnchors returns a copy of the root without the keys for which HoldsAnchors is true.
+func withoutAnchors(root *yaml.Node) *yaml.Node {
+	if root.Kind != yaml.MappingNode {
+		return root
 	}
-	return documents[0].Content[0], nil
-}
 
-// decodeAll returns the YAML documents in r.
-func decodeAll(r io.Reader) ([]*yaml.Node, error) {
-	var documents []*yaml.Node
-	decoder := yaml.NewDecoder(r)
-	for {
-		document := new(yaml.Node)
-		err := decoder.Decode(document)
-		if errors.Is(err, io.EOF) {
-			return documents, nil
+	rest := *root
+	rest.Content = nil
+	for pair := range slices.Chunk(root.Content, 2) {
+		if pair[0].Value == Section || !HoldsAnchors(pair[0].Value, pair[1]) {
+			rest.Content = append(rest.Content, pair...)
 		}
-		if err != nil {
-			return nil, err
-		}
-		documents = append(documents, document)
 	}
-}
-
-// libraryPrefix matches the start of the YAML library's errors.
-var libraryPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
-
-// locate returns an error of decodeAll with its line. The library names no line for some errors, and for others an earlier
-// one. So locate searches for the fewest lines that give the same error.
-func locate(text []byte, syntaxErr error) error {
-	lines := slices.Collect(bytes.Lines(text))
-	culprit := sort.Search(len(lines), func(last int) bool {
-		_, err := decodeAll(bytes.NewReader(bytes.Join(lines[:last+1], nil)))
-		return err != nil && err.Error() == syntaxErr.Error()
-	})
-
-	problem := libraryPrefix.ReplaceAllString(syntaxErr.Error(), "")
-	if culprit == len(lines) {
-		return errors.New(problem) // no line is at fault, as when a read has failed
-	}
-	return errorAt(culprit+1, "invalid YAML: %s%s", problem, syntaxHint(lines[culprit]))
-}
-
-var (
-	tabIndentation = regexp.MustCompile(`^ *\t`)
-	unquotedGlob   = regexp.MustCompile(`\bmatch: +[*\[]`) // to YAML, this starts an alias or a list
-)
-
-// syntaxHint names the fix for a common mistake in a line, or returns "". The library describes only the state of its parser.
-func syntaxHint(line []byte) string {
-	switch {
-	case tabIndentation.Match(line):
-		return "; indent with spaces, not tabs"
-	case unquotedGlob.Match(line):
-		return "; put the pattern in quotes"
-	default:
-		return ""
-	}
+	return &rest
 }
 
 // ParseTemplates reads the value of Section in the server's configuration. Its entries have a well-formed glob in
 // "match", which becomes Entry.Name. They need no capacity, and have no groups. It returns them in the order of the
 // file. The globs differ.
 func ParseTemplates(list *yaml.Node) ([]Entry, error) {
-	return parseList(list, Section, parseTemplate)
+	return parseList(list, Section, newParser("match").parseTemplate)
 }
 
 // maxAliasedGroups limits the groups that aliases add to a file. Each use of an alias copies its list, so a file of
 // a few hundred kilobytes could otherwise take many gigabytes.
 const maxAliasedGroups = 100_000
 
-// parseSemaphores parses the value of Section.
-func parseSemaphores(list *yaml.Node) ([]Entry, error) {
-	aliased := 0
-	return parseList(list, Section, func(node *yaml.Node) (Entry, error) {
-		for _, child := range node.Content {
-			if child.Kind != yaml.AliasNode {
-				continue
-			}
-			aliased += len(child.Alias.Content)
-			if aliased > maxAliasedGroups {
-				return Entry{}, errorAt(child.Line, "aliases can add at most %d groups to one file", maxAliasedGroups)
-			}
-		}
-		return parseSemaphore(node)
-	})
+// parser parses the entries of one file.
+type parser struct {
+	nameKey string // of an entry
+	entries *mappingReader
+	groups  *mappingReader
+
+	groupLists    map[*yaml.Node]bool // those that an entry has used
+	aliasedGroups int                 // the groups in all further uses of those lists
 }
 
-func parseSemaphore(node *yaml.Node) (Entry, error) {
+// newParser returns a parser for entries that have their name under nameKey. extraKeys are allowed besides the settings.
+func newParser(nameKey string, extraKeys ...string) *parser {
+	return &parser{
+		nameKey:    nameKey,
+		entries:    newMappingReader([]string{nameKey}, keyNames(new(Entry).keys()), extraKeys),
+		groups:     newMappingReader([]string{"name"}, keyNames(new(Group).keys())),
+		groupLists: map[*yaml.Node]bool{},
+	}
+}
+
+func (p *parser) parseSemaphore(node *yaml.Node) (Entry, error) {
 	if key := findKey(node, "match"); key != nil {
 		return Entry{}, errorAt(key.Line, `"match" makes a template, which belongs in the server's --config file; here, an entry needs a "name"`)
 	}
 
-	e, err := parseEntry(node, "name", "groups")
+	e, err := p.parseEntry(node)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -153,7 +97,7 @@ func parseSemaphore(node *yaml.Node) (Entry, error) {
 	return e, nil
 }
 
-func parseTemplate(node *yaml.Node) (Entry, error) {
+func (p *parser) parseTemplate(node *yaml.Node) (Entry, error) {
 	if key := findKey(node, "name"); key != nil {
 		return Entry{}, errorAt(key.Line, `a template has a pattern in "match" instead of a "name"; to load a file with names, use semctl apply`)
 	}
@@ -162,7 +106,7 @@ func parseTemplate(node *yaml.Node) (Entry, error) {
 			"and group-budget, or list the groups of a named semaphore in a file for semctl apply")
 	}
 
-	e, err := parseEntry(node, "match")
+	e, err := p.parseEntry(node)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -185,34 +129,41 @@ func findKey(node *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-// parseEntry parses an entry that has its name under nameKey. extraKeys are allowed besides the settings.
-func parseEntry(node *yaml.Node, nameKey string, extraKeys ...string) (Entry, error) {
+func (p *parser) parseEntry(node *yaml.Node) (Entry, error) {
 	var e Entry
-	keys := e.keys()
-	m, err := readMapping(node, slices.Concat([]string{nameKey}, keyNames(keys), extraKeys))
+	m, err := p.entries.read(node)
 	if err != nil {
 		return Entry{}, err
 	}
 	e.Position = m.Position
 
-	e.Name, err = m.name(nameKey)
+	e.Name, err = m.name(p.nameKey)
 	if err != nil {
 		return Entry{}, err
 	}
 	if e.Name == "" {
-		return Entry{}, e.Errorf(nameKey, "%s is empty", nameKey)
+		return Entry{}, e.Errorf(p.nameKey, "%s is empty", p.nameKey)
 	}
 
-	if err := m.parse(keys); err != nil {
+	if err := m.parse(e.keys()); err != nil {
 		return Entry{}, err
 	}
 	if err := e.CheckLease(); err != nil {
 		return Entry{}, e.Errorf("lease", "%w", err)
 	}
 
-	if groups := m.values["groups"]; groups != nil {
-		e.Groups, err = parseList(groups, "groups", parseGroup)
+	groups := m.values["groups"]
+	if groups == nil {
+		return e, nil
 	}
+	if p.groupLists[groups] {
+		p.aliasedGroups += len(groups.Content)
+	}
+	p.groupLists[groups] = true
+	if p.aliasedGroups > maxAliasedGroups {
+		return Entry{}, errorAt(e.Line, "aliases can add at most %d groups to one file", maxAliasedGroups)
+	}
+	e.Groups, err = parseList(groups, "groups", p.parseGroup)
 	return e, err
 }
 
@@ -226,10 +177,9 @@ func (e Entry) CheckLease() error {
 	return nil
 }
 
-func parseGroup(node *yaml.Node) (Group, error) {
+func (p *parser) parseGroup(node *yaml.Node) (Group, error) {
 	var g Group
-	keys := g.keys()
-	m, err := readMapping(node, append([]string{"name"}, keyNames(keys)...))
+	m, err := p.groups.read(node)
 	if err != nil {
 		return Group{}, err
 	}
@@ -239,7 +189,7 @@ func parseGroup(node *yaml.Node) (Group, error) {
 	if err != nil {
 		return Group{}, err
 	}
-	err = m.parse(keys)
+	err = m.parse(g.keys())
 	return g, err
 }
 
@@ -284,95 +234,3 @@ func parseList[T item](list *yaml.Node, listKey string, parseItem func(*yaml.Nod
 	}
 	return items, nil
 }
-
-// mapping is a YAML mapping whose keys are known and differ.
-type mapping struct {
-	Position
-	values map[string]*yaml.Node // no aliases
-}
-
-func readMapping(node *yaml.Node, known []string) (mapping, error) {
-	m := mapping{Position: Position{Line: node.Line, keyLines: map[string]int{}}, values: map[string]*yaml.Node{}}
-	node = resolve(node)
-	if node.Kind != yaml.MappingNode {
-		return mapping{}, errorAt(m.Line, "expected keys and values, starting with \"%s:\"", known[0])
-	}
-
-	for pair := range slices.Chunk(node.Content, 2) {
-		name := resolve(pair[0]).Value
-		line := pair[0].Line
-		if !slices.Contains(known, name) {
-			return mapping{}, errorAt(line, "unknown key %q; expected one of: %s", name, strings.Join(known, ", "))
-		}
-		if first, seen := m.keyLines[name]; seen {
-			return mapping{}, errorAt(line, "%s is given twice, first on line %d", name, first)
-		}
-		m.keyLines[name] = line
-		m.values[name] = resolve(pair[1])
-	}
-	return m, nil
-}
-
-// parse passes the values to their keys.
-func (m mapping) parse(keys []key) error {
-	for _, k := range keys {
-		if m.values[k.name] == nil {
-			continue
-		}
-		text, err := m.text(k.name)
-		if err != nil {
-			return err
-		}
-		if err := k.parse(text); err != nil {
-			return m.Errorf(k.name, "invalid %s %q: %w", k.name, text, err)
-		}
-	}
-	return nil
-}
-
-// name returns the value of a required key that names a semaphore or a group.
-func (m mapping) name(key string) (string, error) {
-	if m.values[key] == nil {
-		return "", errorAt(m.Line, "%s is missing", key)
-	}
-	name, err := m.text(key)
-	if err != nil {
-		return "", err
-	}
-	if len(name) > semaphore.MaxName {
-		return "", m.Errorf(key, "%s is longer than %d bytes", key, semaphore.MaxName)
-	}
-	return name, nil
-}
-
-// text returns the value of a key as it is written, so that the name 007 does not become the number 7.
-func (m mapping) text(key string) (string, error) {
-	node := m.values[key]
-	if node.Kind != yaml.ScalarNode || isNull(node) {
-		return "", m.Errorf(key, "%s: expected a single value", key)
-	}
-
-	switch node.Tag {
-	case "!!str", "!!int", "!!float", "!!bool", "!!timestamp", "!!merge":
-		return node.Value, nil
-	case binaryTag:
-		decoded, err := base64.StdEncoding.DecodeString(node.Value)
-		if err != nil {
-			return "", m.Errorf(key, "%s: %w", key, err)
-		}
-		return string(decoded), nil
-	default:
-		// Another tool may give "!env NAME" a meaning. Taking NAME literally would hide the mistake.
-		return "", m.Errorf(key, "%s: unknown tag %q", key, node.Tag)
-	}
-}
-
-// resolve returns the node that an alias stands for, and any other node unchanged.
-func resolve(node *yaml.Node) *yaml.Node {
-	if node.Kind == yaml.AliasNode {
-		return node.Alias
-	}
-	return node
-}
-
-func isNull(node *yaml.Node) bool { return node.Tag == "!!null" }

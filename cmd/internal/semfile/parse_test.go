@@ -92,6 +92,48 @@ semaphores:
 `)
 }
 
+func TestMerges(t *testing.T) {
+	wantSameEntries(t, `
+defaults: &defaults {capacity: 5, lease: 1m, rate: 10/s}
+x-more:
+  - &slow {<<: *defaults, rate: 1/s}
+  - &tenant {limit: 2}
+semaphores:
+  - &first
+    lease: 2m
+    <<: *defaults
+    name: a
+    groups: [{<<: *tenant, name: g}]
+  - {name: b, <<: [*slow, *first]}
+`, `
+semaphores:
+  - {name: a, capacity: 5, lease: 2m, rate: 10/s, groups: [{name: g, limit: 2}]}
+  - {name: b, capacity: 5, lease: 1m, rate: 1/s, groups: [{name: g, limit: 2}]}
+`)
+}
+
+// A parser that followed each merge would take 2^1000 steps.
+func TestNestedMergesAreReadOnce(t *testing.T) {
+	var file strings.Builder
+	file.WriteString("x-0: &m0 {capacity: 1}\n")
+	for i := range 1000 {
+		fmt.Fprintf(&file, "x-%d: &m%[1]d {<<: [*m%d, *m%[2]d]}\n", i+1, i)
+	}
+	file.WriteString("semaphores: [{name: a, <<: *m1000}]")
+
+	wantSameEntries(t, file.String(), "semaphores: [{name: a, capacity: 1}]")
+}
+
+func TestErrorsStayShort(t *testing.T) {
+	long := strings.Repeat("x", 100_000)
+	for _, value := range []string{"lease: " + long, "lease: " + long[:2000], "lease: *" + long, "lease: !" + long + " 1s", "? " + long} {
+		_, err := Parse(strings.NewReader("semaphores:\n- name: a\n  " + value))
+		if err == nil || len(err.Error()) > 400 || !strings.HasPrefix(err.Error(), "line 3: ") {
+			t.Errorf("%.20s: got %.500v", value, err)
+		}
+	}
+}
+
 func TestParseNamesTheLine(t *testing.T) {
 	const start = "semaphores:\n- name: a\n  capacity: 1\n"
 	for _, test := range []struct{ file, want string }{
@@ -108,6 +150,14 @@ func TestParseNamesTheLine(t *testing.T) {
 		{start + "- name: \xff\n  capacity: 1", "line 4: invalid YAML: invalid leading UTF-8"},
 		{start + "- name: 'b\n  capacity: 1\n", "line 4: invalid YAML"},
 		{start + "  groups: *none\n  idle: 1h", "line 4: invalid YAML: unknown anchor"},
+		{start + strings.Repeat("#\n", 2000) + "\tlease: 1s\n", "line 2004: invalid YAML"},
+		{start + "- name: 'b\n" + strings.Repeat("  capacity: 1\n", 2000), "line 4: invalid YAML"},
+		{start + "  <<: 5", "line 4: << needs keys and values"},
+		{start + "  <<: {}\n  <<: {}", "line 5: << is given twice"},
+		{start + "- &b {name: b, <<: *b}", "line 4: a mapping cannot merge itself"},
+		{start + "defaults: {lease: 1s}", `line 4: unknown key "defaults"`},
+		{"d: &d {leese: 1s}\n" + start + "  <<: *d", `line 1: unknown key "leese"`},
+		{"d: &d {lease: 30}\n" + start + "  <<: *d", `line 1: invalid lease "30"`},
 		{start + "- b", `line 4: expected keys and values, starting with "name:"`},
 		{start + "- capacity: 1", "line 4: name is missing"},
 		{start + "- name: b", "line 4: capacity is missing"},
@@ -149,15 +199,20 @@ func TestParseNamesTheLine(t *testing.T) {
 }
 
 func TestAliasesAddALimitedNumberOfGroups(t *testing.T) {
+	t.Run("alias", func(t *testing.T) { testAliasedGroups(t, "groups: *all") })
+	t.Run("merge", func(t *testing.T) { testAliasedGroups(t, "<<: *first") })
+}
+
+func testAliasedGroups(t *testing.T, use string) {
 	const groups = 1000
 	var file strings.Builder
-	file.WriteString("semaphores:\n- {name: first, capacity: 1, groups: &all [")
+	file.WriteString("semaphores:\n- &first {name: first, capacity: 1, groups: &all [")
 	for i := range groups {
 		fmt.Fprintf(&file, "{name: %d},", i)
 	}
 	file.WriteString("]}\n")
 	for i := range maxAliasedGroups/groups + 1 {
-		fmt.Fprintf(&file, "- {name: %d, capacity: 1, groups: *all}\n", i)
+		fmt.Fprintf(&file, "- {name: %d, capacity: 1, %s}\n", i, use)
 	}
 
 	_, err := Parse(strings.NewReader(file.String()))
@@ -209,6 +264,7 @@ func TestParseTemplates(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add("semaphores: &a [{name: a, capacity: 1, groups: *a}]")
 	f.Add("semaphores: [{name: !!binary /w==, capacity: 1, rate: 5/1s, groups: [{name: '', budget: 0}]}]")
+	f.Add("d: &d {capacity: 1, rate: 5/s}\nsemaphores: [{name: a, <<: [*d, {idle: 7d}]}]")
 	f.Fuzz(func(t *testing.T, file string) {
 		entries, err := Parse(strings.NewReader(file))
 		if err == nil {
