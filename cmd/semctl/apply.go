@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,10 +21,12 @@ import (
 )
 
 type applyOptions struct {
-	file    string
-	entries []semfile.Entry
-	dryRun  bool
-	confirm confirmation
+	files    []string
+	entries  []semfile.Entry // of all files
+	dryRun   bool
+	exitCode bool
+	unlisted string // a pattern; "" unless the flag is given
+	confirm  confirmation
 }
 
 func newApplyCommand(a *app) *cobra.Command {
@@ -40,49 +43,76 @@ switched off, except for min-token, which can only rise. Semaphores and groups
 that the file does not list stay unchanged.
 
 The server checks all changes before the first is made.`,
-		Example: `  semctl apply -f semaphores.yaml --dry-run
+		Example: `  semctl apply -f semaphores.yaml
+  semctl apply -f a.yaml -f b.yaml --dry-run --exit-code --unlisted '*'
   semctl export --addr old | semctl apply --addr new -f -`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return fmt.Errorf("unexpected argument %q; name the file with -f", args[0])
+				return fmt.Errorf("unexpected argument %q; name each file with -f", args[0])
 			}
 			return nil
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if opts.file == "" {
+			if len(opts.files) == 0 {
 				return errors.New("--file is required")
 			}
-			if err := opts.readFile(); err != nil {
+			if opts.exitCode && !opts.dryRun {
+				return errors.New("--exit-code requires --dry-run")
+			}
+			if err := opts.readFiles(); err != nil {
 				return &exitError{exitUsage, err}
 			}
 			return a.withSettings(cmd, opts.run)
 		},
 	}
-	cmd.Flags().StringVarP(&opts.file, "file", "f", "", "settings `file`, or - for stdin")
-	cmd.Flags().BoolVar(&opts.dryRun, "dry-run", false, "check and print the changes, but do not make them")
+	flags := cmd.Flags()
+	flags.VarP(repeatable(opts.addFile), "file", "f", "settings `file`, or - for stdin; can be repeated")
+	flags.BoolVar(&opts.dryRun, "dry-run", false, "check and print the changes, but do not make them")
+	flags.BoolVar(&opts.exitCode, "exit-code", false, "with --dry-run, exit with status 1 if there is a difference")
+	define(flags, &opts.unlisted, "unlisted", "", nonEmpty, "also name the permanent semaphores that match this `pattern`, but are in no file")
 	opts.confirm.define(cmd)
 	return cmd
 }
 
-func (opts *applyOptions) readFile() (err error) {
-	in := os.Stdin
-	if opts.file != "-" {
-		in, err = os.Open(opts.file)
+func (opts *applyOptions) addFile(path string) error {
+	if _, err := nonEmpty(path); err != nil {
+		return err
+	}
+	if slices.Contains(opts.files, path) {
+		return errors.New("is given twice")
+	}
+	opts.files = append(opts.files, path)
+	return nil
+}
+
+func (opts *applyOptions) readFiles() error {
+	for _, path := range opts.files {
+		entries, err := readSettingsFile(path)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = in.Close() }()
+		opts.entries = append(opts.entries, entries...)
+	}
+	return semfile.CheckDistinct(opts.entries)
+}
+
+func readSettingsFile(path string) ([]semfile.Entry, error) {
+	if path == "-" {
+		return semfile.ParseFile("stdin", os.Stdin)
 	}
 
-	opts.entries, err = semfile.Parse(in)
-	if err == nil {
-		return nil
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
 	}
-	if parsesAs(opts.file, backupfile.Verify) {
-		return fmt.Errorf("%s is a backup, not a settings file; load it with semctl restore", opts.file)
+	defer func() { _ = file.Close() }() // read-only
+
+	entries, err := semfile.ParseFile(path, file)
+	if err != nil && parsesAs(path, backupfile.Verify) {
+		return nil, fmt.Errorf("%s is a backup, not a settings file; load it with semctl restore", path)
 	}
-	return opts.inFile(err)
+	return entries, err
 }
 
 // parsesAs reports whether parse accepts the file at path. It lets apply and restore recognize each other's files.
@@ -103,18 +133,17 @@ func parsesAs[T any](path string, parse func(io.Reader) (T, error)) bool {
 	return err == nil
 }
 
-// inFile adds the name of the file to an error.
-func (opts *applyOptions) inFile(err error) error {
-	if opts.file == "-" {
-		return fmt.Errorf("stdin: %w", err)
-	}
-	return fmt.Errorf("%s: %w", opts.file, err)
-}
-
 func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out *printer) error {
 	plan, err := server.Plan(ctx, opts.entries)
+	if errors.Is(err, settings.ErrPattern) {
+		return &exitError{exitUsage, err}
+	}
 	if err != nil {
-		return fmt.Errorf("%w; nothing was changed", opts.inFile(err))
+		return fmt.Errorf("%w; nothing was changed", err)
+	}
+	hasUnlisted, err := opts.printUnlisted(ctx, server, out)
+	if err != nil {
+		return fmt.Errorf("--unlisted: %w; nothing was changed", err)
 	}
 	for _, kept := range plan.Kept {
 		logKept(out, kept)
@@ -129,6 +158,11 @@ func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out 
 		}
 		logEndedHolders(ctx, out, plan.HoldLimits(), true)
 		report.logSummary(plan, true)
+
+		differs := len(plan.Updates) > 0 || hasUnlisted
+		if opts.exitCode && differs {
+			return &exitError{exitRejected, errSilent}
+		}
 		return nil
 	}
 
@@ -142,10 +176,32 @@ func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out 
 	logEndedHolders(ctx, out, plan.HoldLimits(), false)
 	unknown, err := plan.Apply(ctx, report.print)
 	if err != nil {
-		return explainPartial(out, opts.inFile(err), report.created+report.updated, unknown, "apply the file again")
+		return explainPartial(out, err, report.created+report.updated, unknown, "apply the file again")
 	}
 	report.logSummary(plan, false)
 	return nil
+}
+
+// printUnlisted implements --unlisted, and reports whether it has named a semaphore.
+func (opts *applyOptions) printUnlisted(ctx context.Context, server *settings.Server, out *printer) (bool, error) {
+	if opts.unlisted == "" {
+		return false, nil
+	}
+	names, temporary, err := server.Unlisted(ctx, opts.unlisted, opts.entries)
+	if err != nil {
+		return false, err
+	}
+
+	for _, name := range names {
+		if err := out.print(object{{"semaphore", name}, {"action", "unlisted"}}, "unlisted "+termtext.Quote(name)); err != nil {
+			return false, err
+		}
+	}
+	if temporary > 0 {
+		out.log(object{{"event", "temporary"}, {"count", temporary}},
+			fmt.Sprintf("--unlisted leaves out %d with an idle time, which may come from templates", temporary))
+	}
+	return len(names) > 0, nil
 }
 
 func logKept(out *printer, kept settings.Kept) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -76,6 +77,13 @@ func intAtLeast(minimum int64) parser[int64] {
 		}
 		return n, nil
 	}
+}
+
+func nonEmpty(s string) (string, error) {
+	if s == "" {
+		return "", errors.New("must not be empty")
+	}
+	return s, nil
 }
 
 // optional adapts a parser to a pointer that stays nil unless the flag is given.

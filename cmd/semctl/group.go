@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -92,7 +91,7 @@ func (opts *groupOptions) flagForAllGroups() string {
 // rejectGroupPattern returns an error with advice if the name of a group looks like a pattern. The server would take it
 // literally, so the command would succeed without an effect. A group that really has such a name passes.
 func rejectGroupPattern(ctx context.Context, c *client.Client, name, group, advice string) error {
-	if !strings.Contains(group, "*") {
+	if !semfile.LooksLikePattern(group) {
 		return nil
 	}
 	_, found, err := c.FindGroup(ctx, name, group)

@@ -25,8 +25,8 @@ type numberFlag struct {
 
 func (f *limitFlags) define(a *app, cmd *cobra.Command) {
 	addName := func(name string) error {
-		if name == "" {
-			return errors.New("must not be empty")
+		if _, err := nonEmpty(name); err != nil {
+			return err
 		}
 		f.names = append(f.names, name)
 		return nil

@@ -16,6 +16,5 @@
 //
 // Aliases and merges ("<<: *defaults") work as in YAML 1.1. They cannot make the time grow faster than the file.
 //
-// Parsing is strict, because a misspelled limit would be no limit. An error names its line, and the caller adds the
-// name of the file.
+// Parsing is strict, because a misspelled limit would be no limit. An error names its line.
 package semfile

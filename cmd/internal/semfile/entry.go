@@ -2,6 +2,7 @@ package semfile
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/semserver/semserver/semaphore"
 )
@@ -12,6 +13,7 @@ import (
 type Entry struct {
 	Position
 	Name     string                // in a template, the glob
+	Literal  bool                  // a * in Name is meant as a character
 	Capacity semaphore.OptionalInt // optional only in a template
 	Settings semaphore.Settings
 	MinToken int64   // all later tokens must be greater; 0: no minimum
@@ -22,27 +24,36 @@ type Entry struct {
 // override.
 type Group struct {
 	Position
-	Name   string // may be ""
-	Limit  semaphore.OptionalInt
-	Weight semaphore.OptionalInt
-	Rate   semaphore.OptionalRate
-	Budget semaphore.OptionalRate
+	Name    string // may be ""
+	Literal bool   // as in Entry
+	Limit   semaphore.OptionalInt
+	Weight  semaphore.OptionalInt
+	Rate    semaphore.OptionalRate
+	Budget  semaphore.OptionalRate
 }
+
+// LooksLikePattern reports whether a reader would take the name of a semaphore or a group for a glob.
+func LooksLikePattern(name string) bool { return strings.Contains(name, "*") }
 
 // Position says where an entry or a group stands in its file.
 type Position struct {
+	File     string         // its name; "" unless ParseFile has read it
 	Line     int            // its first line, counted from 1
 	keyLines map[string]int // the line of each of its keys
 }
 
-// Errorf returns an error that names the line of the key, or the first line if there is no such key. It lets a caller
-// report what only the caller can check, such as a lease above the server's limit.
+// Errorf returns an error that names the file and the line of the key, or the first line if there is no such key. It lets
+// a caller report what only the caller can check, such as a lease above the server's limit.
 func (p Position) Errorf(key, format string, args ...any) error {
 	line, found := p.keyLines[key]
 	if !found {
 		line = p.Line
 	}
-	return errorAt(line, format, args...)
+	err := errorAt(line, format, args...)
+	if p.File == "" {
+		return err
+	}
+	return fmt.Errorf("%s: %w", p.File, err)
 }
 
 func errorAt(line int, format string, args ...any) error {

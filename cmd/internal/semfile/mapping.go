@@ -158,6 +158,20 @@ func (m mapping) name(key string) (string, error) {
 	return name, nil
 }
 
+// flag returns the value of an optional key that is true or false.
+func (m mapping) flag(key string) (bool, error) {
+	node := m.values[key]
+	if node == nil {
+		return false, nil
+	}
+
+	var value bool
+	if node.Kind != yaml.ScalarNode || node.Decode(&value) != nil {
+		return false, m.Errorf(key, "%s: expected true or false", key)
+	}
+	return value, nil
+}
+
 // text returns the value of a key as it is written, so that the name 007 does not become the number 7.
 func (m mapping) text(key string) (string, error) {
 	node := m.values[key]

@@ -14,6 +14,9 @@ import (
 // Section is the top-level key under which the entries stand.
 const Section = "semaphores"
 
+// literalKey is the key of Entry.Literal and Group.Literal. It is no setting, so the tables in keys.go lack it.
+const literalKey = "literal"
+
 // Parse reads a file whose entries have a name and a capacity. It returns them in the order of the file. The names differ.
 func Parse(r io.Reader) ([]Entry, error) {
 	root, err := Decode(r)
@@ -32,7 +35,35 @@ func Parse(r io.Reader) ([]Entry, error) {
 	if top.values[Section] == nil {
 		return nil, errorAt(top.Line, "%s is missing", Section)
 	}
-	return parseList(top.values[Section], Section, newParser("name", "groups").parseSemaphore)
+	return parseList(top.values[Section], Section, newParser("name", literalKey, "groups").parseSemaphore)
+}
+
+// ParseFile is like Parse, but puts the name of the file into its error and into each Position.
+func ParseFile(name string, r io.Reader) ([]Entry, error) {
+	entries, err := Parse(r)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+
+	for i := range entries {
+		entries[i].File = name
+		for j := range entries[i].Groups {
+			entries[i].Groups[j].File = name
+		}
+	}
+	return entries, nil
+}
+
+// CheckDistinct returns an error if the entries of several files list a semaphore twice.
+func CheckDistinct(entries []Entry) error {
+	positions := map[string]Position{} // by name
+	for _, e := range entries {
+		if first, seen := positions[e.Name]; seen {
+			return e.Errorf("", "%q is listed twice, first on line %d of %s", e.Name, first.Line, first.File)
+		}
+		positions[e.Name] = e.Position
+	}
+	return nil
 }
 
 // withoutAnchors returns a copy of the root without the keys for which HoldsAnchors is true.
@@ -77,7 +108,7 @@ func newParser(nameKey string, extraKeys ...string) *parser {
 	return &parser{
 		nameKey:    nameKey,
 		entries:    newMappingReader([]string{nameKey}, keyNames(new(Entry).keys()), extraKeys),
-		groups:     newMappingReader([]string{"name"}, keyNames(new(Group).keys())),
+		groups:     newMappingReader([]string{"name"}, keyNames(new(Group).keys()), []string{literalKey}),
 		groupLists: map[*yaml.Node]bool{},
 	}
 }
@@ -144,6 +175,10 @@ func (p *parser) parseEntry(node *yaml.Node) (Entry, error) {
 	if e.Name == "" {
 		return Entry{}, e.Errorf(p.nameKey, "%s is empty", p.nameKey)
 	}
+	e.Literal, err = m.flag(literalKey)
+	if err != nil {
+		return Entry{}, err
+	}
 
 	if err := m.parse(e.keys()); err != nil {
 		return Entry{}, err
@@ -186,6 +221,10 @@ func (p *parser) parseGroup(node *yaml.Node) (Group, error) {
 	g.Position = m.Position
 
 	g.Name, err = m.name("name")
+	if err != nil {
+		return Group{}, err
+	}
+	g.Literal, err = m.flag(literalKey)
 	if err != nil {
 		return Group{}, err
 	}

@@ -152,6 +152,7 @@ func TestParseNamesTheLine(t *testing.T) {
 		{start + "  groups: *none\n  idle: 1h", "line 4: invalid YAML: unknown anchor"},
 		{start + strings.Repeat("#\n", 2000) + "\tlease: 1s\n", "line 2004: invalid YAML"},
 		{start + "- name: 'b\n" + strings.Repeat("  capacity: 1\n", 2000), "line 4: invalid YAML"},
+		{start + "  literal: maybe", "line 4: literal: expected true or false"},
 		{start + "  <<: 5", "line 4: << needs keys and values"},
 		{start + "  <<: {}\n  <<: {}", "line 5: << is given twice"},
 		{start + "- &b {name: b, <<: *b}", "line 4: a mapping cannot merge itself"},

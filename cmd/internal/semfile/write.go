@@ -25,6 +25,9 @@ func Write(w io.Writer, entries []Entry) error {
 	}
 	for _, e := range entries {
 		printf("  - name: %s\n", formatName(e.Name))
+		if e.Literal {
+			printf("    %s: true\n", literalKey)
+		}
 		for _, v := range withoutImplied(e.Values()) {
 			printf("    %s: %s\n", v.Key, v.Text)
 		}
@@ -34,6 +37,9 @@ func Write(w io.Writer, entries []Entry) error {
 		}
 		for _, g := range e.Groups {
 			printf("      - name: %s\n", formatName(g.Name))
+			if g.Literal {
+				printf("        %s: true\n", literalKey)
+			}
 			for _, v := range withoutImplied(g.Values()) {
 				printf("        %s: %s\n", v.Key, v.Text)
 			}

@@ -71,6 +71,7 @@ func drawEntry(t *rapid.T) Entry {
 	e := Entry{
 		Name:     names.Filter(func(name string) bool { return name != "" }).Draw(t, "name"),
 		Capacity: semaphore.SomeInt(rapid.Int64Range(0, semaphore.MaxCapacity).Draw(t, "capacity")),
+		Literal:  rapid.Bool().Draw(t, "literal"),
 		MinToken: rapid.Int64Range(0, semaphore.MaxMinToken).Draw(t, "min-token"),
 	}
 	drawOptionalFields(t, &e.Settings)
@@ -82,7 +83,7 @@ func drawEntry(t *rapid.T) Entry {
 }
 
 func drawGroup(t *rapid.T) Group {
-	g := Group{Name: names.Draw(t, "name")}
+	g := Group{Name: names.Draw(t, "name"), Literal: rapid.Bool().Draw(t, "literal")}
 	drawOptionalFields(t, &g)
 	if g.Weight.Set {
 		g.Weight.Value = 1 + g.Weight.Value%semaphore.MaxWeight

@@ -12,6 +12,7 @@ import (
 func entryOf(info client.Info) semfile.Entry {
 	return semfile.Entry{
 		Name:     info.Name,
+		Literal:  semfile.LooksLikePattern(info.Name),
 		Capacity: semaphore.SomeInt(info.Capacity),
 		MinToken: info.MinToken,
 		Settings: settingsOf(info.Settings),
@@ -74,10 +75,11 @@ func allSettings(s semaphore.Settings) client.Settings {
 // has used its default rate or budget.
 func groupOf(info client.GroupInfo) semfile.Group {
 	g := semfile.Group{
-		Name:   info.Group,
-		Weight: semaphore.SomeInt(info.Weight),
-		Rate:   optionalRate(info.OwnRate),
-		Budget: optionalRate(info.OwnBudget),
+		Name:    info.Group,
+		Literal: semfile.LooksLikePattern(info.Group),
+		Weight:  semaphore.SomeInt(info.Weight),
+		Rate:    optionalRate(info.OwnRate),
+		Budget:  optionalRate(info.OwnBudget),
 	}
 	if info.OwnLimit != client.NoLimit {
 		g.Limit = semaphore.SomeInt(info.OwnLimit)

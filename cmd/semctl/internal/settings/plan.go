@@ -47,6 +47,9 @@ func (s *Server) Plan(ctx context.Context, entries []semfile.Entry) (*Plan, erro
 
 	plan := &Plan{server: s}
 	for i, want := range entries {
+		if err := rejectPatterns(stored[i], want); err != nil {
+			return nil, err
+		}
 		plan.add(stored[i], want)
 	}
 
@@ -54,6 +57,36 @@ func (s *Server) Plan(ctx context.Context, entries []semfile.Entry) (*Plan, erro
 		return nil, err
 	}
 	return plan, nil
+}
+
+// ErrPattern means that a file would create a semaphore or a group override whose name looks like a pattern.
+var ErrPattern = errors.New("a name is not a pattern")
+
+// rejectPatterns returns ErrPattern for a new name with a *. The server would take it literally, so the entry would limit
+// nothing. A name that exists passes. before is nil for a new semaphore.
+func rejectPatterns(before *Semaphore, want semfile.Entry) error {
+	const literal = `if the * is part of the name, add "literal: true"`
+	if before == nil && semfile.LooksLikePattern(want.Name) && !want.Literal {
+		return want.Errorf("name", `semaphore %q: %w; to limit all that match, put a template with "match" into the server's --config file; %s`,
+			want.Name, ErrPattern, literal)
+	}
+
+	exists := map[string]bool{}
+	if before != nil {
+		for _, g := range before.Groups {
+			exists[g.Name] = true
+		}
+	}
+	for _, g := range want.Groups {
+		if !semfile.LooksLikePattern(g.Name) || g.Literal || exists[g.Name] {
+			continue
+		}
+		// A group without values is what remains in a file after its override was removed.
+		if len(withoutDefaults(g).Values()) > 0 {
+			return g.Errorf("name", "group %q: %w; to limit all groups, use group-limit, group-rate or group-budget; %s", g.Name, ErrPattern, literal)
+		}
+	}
+	return nil
 }
 
 func (p *Plan) validate(ctx context.Context) error {

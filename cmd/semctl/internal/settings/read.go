@@ -74,6 +74,36 @@ func (s *Server) List(ctx context.Context, pattern string) ([]*Semaphore, error)
 	return list, nil
 }
 
+// Unlisted returns the sorted names of the semaphores that match a glob and that an operator has set, but that no entry has.
+//
+// SEM.INFO does not tell an operator's capacity from a template's. A template's semaphore normally has an idle time, and loses
+// it when an operator changes it. So Unlisted only counts the ones with an idle time, in temporary.
+func (s *Server) Unlisted(ctx context.Context, pattern string, entries []semfile.Entry) (names []string, temporary int, err error) {
+	seen := map[string]bool{}
+	for _, e := range entries {
+		seen[e.Name] = true
+	}
+
+	for info, err := range s.client.Semaphores(ctx, pattern) {
+		if err != nil {
+			return nil, 0, fmt.Errorf("list the semaphores: %w", err)
+		}
+		if seen[info.Name] {
+			continue
+		}
+		seen[info.Name] = true // a scan can repeat a semaphore
+
+		switch {
+		case info.Settings.Idle == nil:
+			names = append(names, info.Name)
+		case info.CapacitySource == client.CapacityFromOperator:
+			temporary++
+		}
+	}
+	slices.Sort(names)
+	return names, temporary, nil
+}
+
 // read returns the semaphore for each entry, or nil if it does not exist.
 func (s *Server) read(ctx context.Context, entries []semfile.Entry) ([]*Semaphore, error) {
 	list := make([]*Semaphore, len(entries))
