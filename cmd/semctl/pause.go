@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 	"github.com/semserver/semserver/internal/wire"
 )
@@ -54,43 +54,49 @@ func (opts *pauseOptions) run(ctx context.Context, c *client.Client, out *printe
 			return err
 		}
 	}
-	return opts.pause(ctx, c, out, opts.name)
+	remaining, err := opts.pause(ctx, c, opts.name)
+	if err != nil {
+		return err
+	}
+	return opts.print(out, opts.name, remaining)
 }
 
 func (opts *pauseOptions) runGlob(ctx context.Context, c *client.Client, out *printer) error {
-	matches := 0
+	var names []string
 	for name, err := range c.Names(ctx, opts.name) {
 		if err != nil {
 			return err
 		}
-
-		matches++
-		err = opts.pause(ctx, c, out, name)
-		if err != nil && !errors.Is(err, client.ErrNoSemaphore) { // it may have been deleted since the scan
-			return nameError(name, err)
-		}
+		names = append(names, name)
+	}
+	if len(names) == 0 {
+		return noMatchError(opts.name)
 	}
 
-	if matches == 0 {
-		return noMatchError(opts.name)
+	changed := 0
+	pause := func(ctx context.Context, name string) (time.Duration, error) { return opts.pause(ctx, c, name) }
+	unknown, err := settings.PauseAll(ctx, names, pause, func(p settings.Paused) error {
+		changed++
+		return opts.print(out, p.Name, p.Remaining)
+	})
+	if err != nil {
+		return explainPartial(out, err, changed, unknown, "run the command again")
 	}
 	return nil
 }
 
-func (opts *pauseOptions) pause(ctx context.Context, c *client.Client, out *printer, name string) error {
-	o := object{{"semaphore", name}}
-	var remaining time.Duration
-	var err error
+func (opts *pauseOptions) pause(ctx context.Context, c *client.Client, name string) (remaining time.Duration, err error) {
 	if opts.group == nil {
-		remaining, err = c.Pause(ctx, name, opts.duration)
-	} else {
-		o = append(o, member{"group", *opts.group})
-		remaining, err = c.PauseGroup(ctx, name, *opts.group, opts.duration)
+		return c.Pause(ctx, name, opts.duration)
 	}
-	if err != nil {
-		return err
-	}
+	return c.PauseGroup(ctx, name, *opts.group, opts.duration)
+}
 
+func (opts *pauseOptions) print(out *printer, name string, remaining time.Duration) error {
+	o := object{{"semaphore", name}}
+	if opts.group != nil {
+		o = append(o, member{"group", *opts.group})
+	}
 	o = o.with(wire.Pause{PausedMS: millis(remaining)})
 	text := "paused for " + termtext.FormatDuration(remaining)
 	if remaining == 0 {

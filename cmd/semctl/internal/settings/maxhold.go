@@ -43,7 +43,7 @@ func (p *Plan) HoldLimits() (limits []HoldLimit) {
 // HoldLimits returns those of the plan.
 func (p *ResizePlan) HoldLimits() (limits []HoldLimit) {
 	for _, info := range p.targets {
-		limits = appendHoldLimit(limits, p.server.client, newSemaphore(info), p.resize.result(info))
+		limits = appendHoldLimit(limits, p.server.client, newSemaphore(*info), p.resize.result(*info))
 	}
 	return limits
 }

@@ -1,19 +1,13 @@
 package settings
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
-	"sync"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/internal/admin"
 )
-
-// concurrentUpdates is how many semaphores Apply changes at a time. Their commands share the server's writes to disk.
-const concurrentUpdates = 128
 
 // Plan is what it takes to make a server match a file.
 type Plan struct {
@@ -246,81 +240,34 @@ func isUnanswered(err error) bool {
 	return errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrRejected)
 }
 
-// Apply makes the changes, and passes each to applied once the server has confirmed it, in the order of the file. It works
-// on a batch of semaphores at a time, and stops after the first batch with an error. applied has then seen all that was
-// changed, apart from the semaphores in unknown, which may have been changed too.
+// Apply makes the changes, and passes each to applied once the server has confirmed it, in the order of the file. After an
+// error, applied has seen all that was changed, apart from the semaphores in unknown, which may have been changed too.
 //
-// When ctx ends, Apply still finishes the current batch, so that no semaphore is left half changed.
+// When ctx ends, Apply still finishes the semaphores that it has begun, so that none is left half changed.
 func (p *Plan) Apply(ctx context.Context, applied func(Diff) error) (unknown []string, err error) {
 	return applyInBatches(ctx, p.Updates, p.server.apply, applied)
 }
 
-// applyInBatches calls apply for each of the items, in the way that [Plan.Apply] describes.
-func applyInBatches[T any](
-	ctx context.Context, items []T, apply func(context.Context, T) outcome, applied func(Diff) error,
-) (unknown []string, err error) {
-	for batch := range slices.Chunk(items, concurrentUpdates) {
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
-		}
-
-		outcomes := make([]outcome, len(batch))
-		var updates sync.WaitGroup
-		for i, item := range batch {
-			updates.Go(func() { outcomes[i] = apply(context.WithoutCancel(ctx), item) })
-		}
-		updates.Wait()
-
-		var firstErr error
-		for _, o := range outcomes {
-			firstErr = cmp.Or(firstErr, o.err)
-			if o.unknown != "" {
-				unknown = append(unknown, o.unknown)
-			}
-		}
-
-		for _, o := range outcomes {
-			if o.diff.empty() {
-				continue
-			}
-			if err := applied(o.diff); err != nil {
-				return unknown, errors.Join(firstErr, err)
-			}
-		}
-		if firstErr != nil {
-			return unknown, firstErr
-		}
-	}
-	return nil, nil
-}
-
-// outcome is the result of one update.
-type outcome struct {
-	diff    Diff   // what has changed, even with an error
-	unknown string // the semaphore's name if it may have changed. Invariant: implies an error and an empty diff.
-	err     error
-}
-
 // apply runs the steps of an update until one fails.
-func (s *Server) apply(ctx context.Context, u Update) outcome {
+func (s *Server) apply(ctx context.Context, u Update) outcome[Diff] {
 	for i, step := range u.steps() {
 		err := blame(step.position, step.name, step.run(ctx, s.client))
 		switch {
 		case err == nil:
 			continue
 		case i == 0 && isUnanswered(err):
-			return outcome{err: err}
+			return outcome[Diff]{err: err}
 		case errors.Is(err, client.ErrUncertain):
-			return outcome{unknown: u.Name, err: err}
+			return outcome[Diff]{unknown: u.Name, err: err}
 		}
 
 		diff, readErr := s.changesSince(ctx, u)
 		if readErr != nil {
-			return outcome{unknown: u.Name, err: err}
+			return outcome[Diff]{unknown: u.Name, err: err}
 		}
-		return outcome{diff: diff, err: err}
+		return outcome[Diff]{change: diff.unlessEmpty(), err: err}
 	}
-	return outcome{diff: u.Diff}
+	return outcome[Diff]{change: &u.Diff}
 }
 
 // changesSince returns how the semaphore of an update has changed since that was planned.

@@ -35,18 +35,18 @@ type ResizePlan struct {
 	Spared    int    // semaphores that From excludes
 
 	resize  Resize
-	targets []client.Info // the semaphore of each Diff, as it was read
+	targets []*client.Info // the semaphore of each Diff, as it was read
 	server  *Server
 }
 
 // PlanResize reads the semaphores that match r. It changes nothing.
 func (s *Server) PlanResize(ctx context.Context, r Resize) (*ResizePlan, error) {
-	byName := map[string]client.Info{} // a scan can repeat a semaphore that is deleted and created again
+	byName := map[string]*client.Info{} // a scan can repeat a semaphore that is deleted and created again
 	for info, err := range s.client.Semaphores(ctx, r.Pattern) {
 		if err != nil {
 			return nil, fmt.Errorf("list the semaphores: %w", err)
 		}
-		byName[info.Name] = info
+		byName[info.Name] = withoutReply(info)
 	}
 
 	var err error
@@ -58,11 +58,11 @@ func (s *Server) PlanResize(ctx context.Context, r Resize) (*ResizePlan, error) 
 	plan := &ResizePlan{resize: r, server: s}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		info := byName[name]
-		diff := r.diff(info)
+		diff := r.diff(*info)
 		switch {
 		case diff.empty():
 			plan.Unchanged++
-		case r.spares(info):
+		case r.spares(*info):
 			plan.Spared++
 		default:
 			plan.Diffs = append(plan.Diffs, diff)
@@ -70,6 +70,18 @@ func (s *Server) PlanResize(ctx context.Context, r Resize) (*ResizePlan, error) 
 		}
 	}
 	return plan, nil
+}
+
+// withoutReply copies the fields that a resize needs. An Info also holds the server's whole reply, which takes kilobytes.
+func withoutReply(info client.Info) *client.Info {
+	return &client.Info{
+		Name:           info.Name,
+		Usage:          info.Usage,
+		CapacitySource: info.CapacitySource,
+		Quarantined:    info.Quarantined,
+		Settings:       info.Settings,
+		Revision:       info.Revision,
+	}
 }
 
 // OverrulesClients reports whether a resize to capacity, which may be client.KeepCapacity, takes the choice of a semaphore's
@@ -80,7 +92,7 @@ func OverrulesClients(info client.Info, capacity int64) bool {
 
 // OverrulesClients reports whether the plan overrules the clients of any semaphore.
 func (p *ResizePlan) OverrulesClients() bool {
-	return slices.ContainsFunc(p.targets, func(info client.Info) bool { return OverrulesClients(info, p.resize.Capacity) })
+	return slices.ContainsFunc(p.targets, func(info *client.Info) bool { return OverrulesClients(*info, p.resize.Capacity) })
 }
 
 func (r Resize) spares(info client.Info) bool { return r.From != nil && info.Capacity != *r.From }
@@ -112,11 +124,11 @@ func (p *ResizePlan) Validate(ctx context.Context) error {
 	var changes []admin.Change
 	for _, info := range p.targets {
 		// The server validates only the command, and not how it fits the settings that the semaphore keeps.
-		if err := p.resize.result(info).CheckLease(); err != nil {
+		if err := p.resize.result(*info).CheckLease(); err != nil {
 			rejection := &client.Error{Code: "ERR", Message: err.Error()}
 			return fmt.Errorf("%s: %w; set --lease and --max-lease so that they fit", termtext.Quote(info.Name), rejection)
 		}
-		changes = append(changes, admin.ResizeChange(info.Name, p.resize.Capacity, p.resize.settingsFor(info)))
+		changes = append(changes, admin.ResizeChange(info.Name, p.resize.Capacity, p.resize.settingsFor(*info)))
 	}
 
 	err := admin.Validate(ctx, p.server.client, changes...)
@@ -132,19 +144,12 @@ func (p *ResizePlan) Apply(ctx context.Context, applied func(Diff) error) (unkno
 	return applyInBatches(ctx, p.targets, p.apply, applied)
 }
 
-func (p *ResizePlan) apply(ctx context.Context, info client.Info) outcome {
-	name := info.Name
-	diff, err := p.resizeOne(ctx, info)
-	switch {
-	case err == nil:
-		return outcome{diff: p.server.confirmPermanent(ctx, diff)}
-	case errors.Is(err, client.ErrNoSemaphore):
-		return outcome{}
-	case errors.Is(err, client.ErrUncertain):
-		return outcome{unknown: name, err: err}
-	default:
-		return outcome{err: fmt.Errorf("%s: %w", termtext.Quote(name), err)}
+func (p *ResizePlan) apply(ctx context.Context, info *client.Info) outcome[Diff] {
+	diff, err := p.resizeOne(ctx, *info)
+	if err != nil {
+		return failedMatch[Diff](info.Name, err)
 	}
+	return outcome[Diff]{change: p.server.confirmPermanent(ctx, diff).unlessEmpty()}
 }
 
 // resizeOne changes a semaphore only in the state in which it was read, because both From and the idle time depend on that

@@ -40,6 +40,18 @@ func TestResizeRespectsChangesAfterThePlan(t *testing.T) {
 	wantStored(t, s, entry("exception", 20), idle)
 }
 
+func TestResizePlanKeepsNoReplies(t *testing.T) {
+	s := connect(t, semservertest.Start(t))
+	apply(t, s, entry("a", 5))
+
+	p, err := s.PlanResize(t.Context(), Resize{Pattern: "*", Capacity: 3})
+
+	check(t, err)
+	for name := range p.targets[0].Fields() {
+		t.Fatalf("the plan keeps the field %s of the reply", name)
+	}
+}
+
 func TestResizeDoesNotKeepTheIdleTimeOfACrowdedServer(t *testing.T) {
 	info := client.Info{Settings: client.Settings{Idle: new(fsm.CrowdedIdle)}}
 	if idle := (Resize{Capacity: 3}).settingsFor(info).Idle; idle != nil {

@@ -1,0 +1,36 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/semserver/semserver/client"
+)
+
+func TestPausesShareTheirRoundTrips(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failures := map[string]error{"deleted": client.ErrNoSemaphore, "lost": client.ErrUncertain}
+		pause := func(_ context.Context, name string) (time.Duration, error) {
+			time.Sleep(time.Second)
+			return time.Hour, failures[name]
+		}
+		start := time.Now()
+
+		var paused []string
+		unknown, err := PauseAll(t.Context(), []string{"a", "deleted", "lost", "b"}, pause, func(p Paused) error {
+			paused = append(paused, p.Name)
+			return nil
+		})
+
+		if !errors.Is(err, client.ErrUncertain) || !slices.Equal(unknown, []string{"lost"}) || !slices.Equal(paused, []string{"a", "b"}) {
+			t.Errorf("got %v, with %q unknown and %q paused", err, unknown, paused)
+		}
+		if took := time.Since(start); took != time.Second {
+			t.Errorf("it took %v, want one round trip", took)
+		}
+	})
+}
