@@ -78,6 +78,31 @@ func TestOnlyGroupsApplyOnceAllMembersAreUpgraded(t *testing.T) {
 	})
 }
 
+// An old node would exit at a request with Chained.
+func TestChainsApplyOnceAllMembersAreUpgraded(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.peers.version = new(atomic.Int64)
+		c.peers.version.Store(fsm.VersionChained - 1)
+		c.log = nil
+		c.restart()
+		c.elect()
+		c.capacity(1)
+		secondOfChain := func() error {
+			revision := c.do(semaphore.Inspect{Key: "k"}).(*semaphore.Info).Revision
+			change := semaphore.SetGroup{Key: "k", Reset: true, IfRevision: revision, Chained: true}
+			return c.node.Do([]semaphore.Request{change, change})[1].Err
+		}
+
+		wantCode(t, "with an old member", secondOfChain(), semaphore.CodeConflict)
+
+		c.peers.version.Store(fsm.VersionChained)
+		time.Sleep(2 * activeTickInterval)
+		if err := secondOfChain(); err != nil {
+			t.Errorf("after the upgrade: got %v", err)
+		}
+	})
+}
+
 func TestOnlyGroupsApplyBeforeANodeHasCaughtUp(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
 		c.capacity(1)

@@ -14,6 +14,10 @@ import (
 // Until the last node is upgraded, the requests lose their OnlyGroups, which an old node does not enforce either.
 // Rejecting them would fail every renewal of the users concerned.
 func (n *Node) fitToVersion(requests []semaphore.Request) ([]semaphore.Request, error) {
+	if n.stateMachine.view.Load().version < fsm.VersionChained {
+		requests = withoutChains(requests)
+	}
+
 	supported := func() bool { return n.stateMachine.view.Load().version >= fsm.VersionOnlyGroups }
 	hasOnlyGroups := func(r semaphore.Request) bool { return semaphore.OnlyGroups(r) != "" }
 	if supported() || !slices.ContainsFunc(requests, hasOnlyGroups) {
@@ -37,4 +41,16 @@ func (n *Node) fitToVersion(requests []semaphore.Request) ([]semaphore.Request, 
 		fitted[i] = semaphore.WithOnlyGroups(r, "")
 	}
 	return fitted, nil
+}
+
+// withoutChains clears SetGroup.Chained. That only makes the guard stricter, so an outdated version does no harm.
+func withoutChains(requests []semaphore.Request) []semaphore.Request {
+	fitted := slices.Clone(requests)
+	for i, r := range requests {
+		if change, ok := r.(semaphore.SetGroup); ok {
+			change.Chained = false
+			fitted[i] = change
+		}
+	}
+	return fitted
 }

@@ -208,3 +208,28 @@ func TestForcedDeleteRejectsWaiters(t *testing.T) {
 	wantNumber(t, n.at(2, release("a")), 0)
 	wantCode(t, n.at(2, acquire("a", 1, 0, 0)), semaphore.CodeNoSem)
 }
+
+func TestChainLastsUntilAnotherChangeOrTheEndOfItsBatch(t *testing.T) {
+	n := withKey(t, "k")
+	change := func(revision int64, chained bool) semaphore.SetGroup {
+		return semaphore.SetGroup{Key: "k", Group: "g", Limit: semaphore.SomeInt(1), IfRevision: revision, Chained: chained}
+	}
+	want := func(replies []semaphore.Reply, accepted ...bool) {
+		t.Helper()
+		for i, reply := range replies {
+			if (reply.Err == nil) != accepted[i] {
+				t.Errorf("request %d: got %s", i, show(reply))
+			}
+		}
+	}
+
+	first := n.info(0, "k").Revision
+	want(n.at(0, change(first, false), change(first, true), change(first, false), change(first, true)), true, true, false, true)
+	want(n.at(0, change(first, true)), false)
+
+	second := n.info(0, "k").Revision
+	want(n.at(0, change(second, false), change(first, true), change(0, false), change(second, true)), true, false, true, false)
+
+	third := n.info(0, "k").Revision
+	want(n.at(0, change(third, false), semaphore.Resize{Key: "k"}, change(third, true)), true, true, false)
+}

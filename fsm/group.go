@@ -161,12 +161,26 @@ func (s *State) applyDefaults(sem *semState, name string) {
 	s.grantWaiters(sem)
 }
 
+// groupChain describes the latest SetGroup that the current batch has executed. See SetGroup.Chained.
+type groupChain struct {
+	named  int64 // its IfRevision
+	result int64 // the revision that it has left. No other semaphore has that, and any other change replaces it.
+}
+
+// expected returns the revision that the semaphore must have for req.
+func (c groupChain) expected(req *semaphore.SetGroup) int64 {
+	if req.Chained && req.IfRevision != 0 && req.IfRevision == c.named {
+		return c.result
+	}
+	return req.IfRevision
+}
+
 // setGroup changes the override of a group. Holders keep their permits.
 func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 	if err := req.CheckRanges(); err != nil {
 		return reject(err)
 	}
-	sem, err := s.findToChange(req.Key, req.IfRevision)
+	sem, err := s.findToChange(req.Key, s.chain.expected(req))
 	if err != nil {
 		return reject(err)
 	}
@@ -187,6 +201,7 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 
 	s.overrideGroup(sem, req)
 	s.revise(sem)
+	s.chain = groupChain{named: req.IfRevision, result: sem.rec.revision}
 
 	s.reportSetup(semaphore.Change{
 		Kind:     semaphore.ChangeGroup,

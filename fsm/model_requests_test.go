@@ -81,7 +81,15 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 	case semaphore.Pause:
 		return m.guarded(s, q.IfRevision, q.Duration == 0 || m.now+us(q.Duration) > s.pauseOf(q), func() semaphore.Reply { return m.pause(s, q) })
 	case semaphore.SetGroup:
-		return m.guarded(s, q.IfRevision, true, func() semaphore.Reply { return m.setGroup(s, q) })
+		expected := q.IfRevision
+		if q.Chained && expected == m.chainFrom && s.revision == m.chainTo {
+			expected = 0
+		}
+		reply := m.guarded(s, expected, true, func() semaphore.Reply { return m.setGroup(s, q) })
+		if reply.Err == nil {
+			m.chainFrom, m.chainTo = q.IfRevision, s.revision
+		}
+		return reply
 	case semaphore.Cancel:
 		return m.cancelHolder(s, q)
 	case CancelWait:

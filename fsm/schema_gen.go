@@ -1187,6 +1187,9 @@ func packSemaphoreSetGroup(b []byte, v *semaphore.SetGroup) []byte {
 	if v.IfRevision != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xaaIfRevision"), v.IfRevision)
 	}
+	if v.Chained {
+		b = msgp.AppendBool(m.key(b, "\xa7Chained"), v.Chained)
+	}
 	return m.end(b)
 }
 
@@ -1211,6 +1214,8 @@ func unpackSemaphoreSetGroup(u *unpacker) (v semaphore.SetGroup) {
 			v.User = u.string()
 		case "IfRevision":
 			v.IfRevision = u.int64()
+		case "Chained":
+			v.Chained = u.bool()
 		default:
 			u.unknown(key)
 		}

@@ -54,6 +54,7 @@ type State struct {
 	limits      semaphore.Limits          // the limits that the current batch carries
 	wantReplies bool                      // whether the caller of Apply wants the replies to the current batch
 	ticket      semaphore.Ticket          // identifies the current request
+	chain       groupChain                // Invariant: it is zero between batches, because no snapshot has it.
 }
 
 // New returns an empty state with the clock at 0.

@@ -17,7 +17,7 @@ import "fmt"
 //     leader before it decides. cluster/version.go does both.
 const (
 	OldestVersion = 1
-	NewestVersion = 2
+	NewestVersion = 3
 )
 
 // The first version of each rule that version 1 does not have.
@@ -26,6 +26,8 @@ const (
 	versionKeepsLeases = 2
 	// VersionOnlyGroups: a request may have the field OnlyGroups; see semaphore.GroupPatterns.
 	VersionOnlyGroups = 2
+	// VersionChained: a SetGroup may have the field Chained.
+	VersionChained = 3
 )
 
 func checkVersion(version int) error {

@@ -163,6 +163,11 @@ type SetGroup struct {
 	User   string       // the sender, for Change.User
 
 	IfRevision int64 // as in Resize
+
+	// Chained also accepts a revision that only SetGroup requests with the same IfRevision have raised, directly before this
+	// one and in the same atomic batch. So one revision guards a pipeline of changes, and a later copy of any of them still fails.
+	// The sender cannot rely on that, because a pipeline can be split. It repeats the rest with the new revision.
+	Chained bool
 }
 
 // CheckRanges returns an error for the first value that is negative or too large.

@@ -83,7 +83,7 @@ func managementCommands() []*Spec {
 
 func groupCommands() []*Spec {
 	return []*Spec{
-		{Name: "sem.group", Usage: "key group [LIMIT n] [WEIGHT n]" + bucketUsage + " [RESET]" + revisionUsage, Flags: Write | Admin, parse: parseGroup,
+		{Name: "sem.group", Usage: "key group [LIMIT n] [WEIGHT n]" + bucketUsage + " [RESET]" + revisionUsage + " [CHAINED]", Flags: Write | Admin, parse: parseGroup,
 			Summary: "Sets the limit, weight, rate or budget of a group. With LIMIT 0, the group gets no new permits. RESET returns the group to the semaphore's defaults, before the other options apply.",
 			Reply:   "`OK`"},
 		{Name: "sem.groups", Usage: "key [CURSOR cursor] [COUNT n] [GROUP group]", Flags: Readonly, parse: parseGroups,

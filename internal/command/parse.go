@@ -247,6 +247,8 @@ func parseGroup(p *Parser) semaphore.Request {
 			p.failf(misplacedBurst)
 		case "RESET":
 			r.Reset = true
+		case "CHAINED":
+			r.Chained = true
 		case "IFREVISION":
 			r.IfRevision = p.token("IFREVISION")
 		}
@@ -254,6 +256,9 @@ func parseGroup(p *Parser) semaphore.Request {
 	hasChange := r.Limit.Set || r.Weight.Set || r.Rate.Set || r.Budget.Set || r.Reset
 	if !hasChange {
 		p.failf("SEM.GROUP needs LIMIT, WEIGHT, RATE, BUDGET or RESET")
+	}
+	if r.Chained && r.IfRevision == 0 {
+		p.failf("CHAINED needs IFREVISION")
 	}
 	return r
 }
