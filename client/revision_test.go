@@ -82,6 +82,37 @@ func TestLateCopyOfAChangeHasNoEffect(t *testing.T) {
 	}
 }
 
+func TestSetGroupsRepeatsWhatFollowsABrokenChain(t *testing.T) {
+	t.Parallel()
+	const ok = "+OK\r\n"
+	s := testutil.Serve(t, testutil.Replies(
+		revision(1), ok, "-ERR syntax error\r\n", "-CONFLICT split\r\n", "-CONFLICT split\r\n",
+		revision(2), ok, ok,
+		revision(3), "-OOM full\r\n",
+	))
+	var changes []GroupChange
+	for _, group := range []string{"a", "b", "c", "d"} {
+		changes = append(changes, GroupChange{Group: group, Override: GroupOverride{Reset: true}})
+	}
+
+	confirmed, err := connect(t, s.Addr()).SetGroups(t.Context(), "s", changes)
+
+	wantErr(t, err, ErrOutOfMemory)
+	wantEqual(t, "confirmed", confirmed, 3)
+	wantCommands(t, s,
+		"SEM.INFO s",
+		"SEM.GROUP s a RESET IFREVISION 1",
+		"SEM.GROUP s b RESET IFREVISION 1 CHAINED",
+		"SEM.GROUP s c RESET IFREVISION 1 CHAINED",
+		"SEM.GROUP s d RESET IFREVISION 1 CHAINED",
+		"SEM.INFO s",
+		"SEM.GROUP s b RESET IFREVISION 2",
+		"SEM.GROUP s c RESET IFREVISION 2 CHAINED",
+		"SEM.INFO s",
+		"SEM.GROUP s d RESET IFREVISION 3",
+	)
+}
+
 func errOf[T any](_ T, err error) error { return err }
 
 func TestConcurrentChangesAllSucceed(t *testing.T) {

@@ -6,6 +6,7 @@
 //	read.go     reads semaphores and their group overrides
 //	diff.go     compares two entries
 //	plan.go     turns the differences into commands, has the server validate them all, and then sends them
+//	steps.go    orders the commands for one semaphore
 //	resize.go   plans and sends one change for all semaphores that match a pattern
 //	idle.go     decides which of those keep their idle time
 //	pause.go    pauses many semaphores

@@ -84,19 +84,21 @@ func rejectPatterns(before *Semaphore, want semfile.Entry) error {
 }
 
 func (p *Plan) validate(ctx context.Context) error {
-	var changes []admin.Change
-	var steps []step
+	var commands []command
 	for _, update := range p.Updates {
 		for _, s := range update.steps() {
-			changes = append(changes, s.change)
-			steps = append(steps, s)
+			commands = append(commands, s.commands...)
 		}
+	}
+	changes := make([]admin.Change, len(commands))
+	for i, c := range commands {
+		changes[i] = c.change
 	}
 
 	err := admin.Validate(ctx, p.server.client, changes...)
 	if rejected, ok := errors.AsType[*admin.ChangeError](err); ok {
-		s := steps[rejected.Index]
-		return blame(s.position, s.name, err)
+		c := commands[rejected.Index]
+		return blame(c.position, c.name, err)
 	}
 	return err
 }
@@ -125,107 +127,6 @@ func (u Update) minToken() int64 {
 	return u.want.MinToken
 }
 
-// steps returns the commands of the update. Each of them is idempotent.
-//
-// They do not run in a transaction, because only its first command could name a revision. A late copy of the others would
-// undo later changes. So the semaphore grants permits between the steps, and can stay as it is after any of them. Their
-// order makes that safe: each limit goes straight from its old to its new value, and the capacity is the lower of the two
-// while the groups change.
-func (u Update) steps() []step {
-	settings := allSettings(u.want.Settings)
-	capacity := u.want.Capacity.Value
-
-	interimCapacity := capacity
-	switch {
-	case len(u.Groups) == 0:
-		// One command makes the whole change.
-	case u.Created:
-		interimCapacity = 0
-	default:
-		interimCapacity = min(capacity, u.before.Capacity.Value)
-	}
-
-	var steps []step
-
-	// Only SEM.CREATE raises the token floor. IFABSENT also covers a client that has just created the semaphore.
-	if u.Created || u.minToken() > 0 {
-		options := client.CreateOptions{Settings: settings, MinToken: u.minToken(), IfAbsent: true}
-		steps = append(steps, u.createStep(interimCapacity, options))
-	}
-
-	// A group gets its own limit, rate and budget before the defaults for groups change, and loses them afterwards. Otherwise
-	// it would inherit a value that is meant for other groups. That could reject a waiter that fits both before and after
-	// the update, or cut the level of a bucket.
-	var beforeDefaults []step
-	var afterDefaults []step
-	for _, g := range u.Groups {
-		replacesDefault := g.To.Limit.Set || g.To.Rate.Set || g.To.Budget.Set
-		if replacesDefault {
-			beforeDefaults = append(beforeDefaults, u.groupStep(g.To, addedOverride(g.To)))
-		}
-		if !replacesDefault || g.removesValue() {
-			afterDefaults = append(afterDefaults, u.groupStep(g.To, exactOverride(g.To)))
-		}
-	}
-
-	shrinks := !u.Created && interimCapacity < u.before.Capacity.Value
-	if shrinks && len(beforeDefaults) > 0 {
-		steps = append(steps, u.resizeStep(interimCapacity, client.Settings{}))
-	}
-	steps = append(steps, beforeDefaults...)
-
-	// This step is needed even if only groups change, because SEM.GROUP removes the IDLE of an implicit semaphore.
-	steps = append(steps, u.resizeStep(interimCapacity, settings))
-
-	steps = append(steps, afterDefaults...)
-	if interimCapacity < capacity {
-		steps = append(steps, u.resizeStep(capacity, client.Settings{}))
-	}
-	return steps
-}
-
-// step is a command with the place in the file that it comes from.
-type step struct {
-	name     string // of the semaphore
-	position semfile.Position
-	change   admin.Change                                      // the command, for admin.Validate
-	run      func(ctx context.Context, c *client.Client) error // sends the same command
-}
-
-func (u Update) createStep(capacity int64, options client.CreateOptions) step {
-	return step{
-		name:     u.Name,
-		position: u.want.Position,
-		change:   admin.CreateChange(u.Name, capacity, options),
-		run: func(ctx context.Context, c *client.Client) error {
-			return c.Create(ctx, u.Name, capacity, options)
-		},
-	}
-}
-
-func (u Update) resizeStep(capacity int64, settings client.Settings) step {
-	return step{
-		name:     u.Name,
-		position: u.want.Position,
-		change:   admin.ResizeChange(u.Name, capacity, settings),
-		run: func(ctx context.Context, c *client.Client) error {
-			_, err := c.Resize(ctx, u.Name, capacity, settings)
-			return err
-		},
-	}
-}
-
-func (u Update) groupStep(g semfile.Group, override client.GroupOverride) step {
-	return step{
-		name:     u.Name,
-		position: g.Position,
-		change:   admin.GroupChange(u.Name, g.Name, override),
-		run: func(ctx context.Context, c *client.Client) error {
-			return c.SetGroup(ctx, u.Name, g.Name, override)
-		},
-	}
-}
-
 // blame adds a place in the file to the error of a request for a semaphore, unless no server has answered.
 func blame(position semfile.Position, name string, err error) error {
 	_, isReply := errors.AsType[*client.Error](err)
@@ -243,31 +144,47 @@ func isUnanswered(err error) bool {
 // Apply makes the changes, and passes each to applied once the server has confirmed it, in the order of the file. After an
 // error, applied has seen all that was changed, apart from the semaphores in unknown, which may have been changed too.
 //
-// When ctx ends, Apply still finishes the semaphores that it has begun, so that none is left half changed.
+// When ctx ends, Apply still finishes the semaphores that it has begun, so that none is left half changed. The exception is
+// one with hundreds of groups, which would keep the user waiting.
 func (p *Plan) Apply(ctx context.Context, applied func(Diff) error) (unknown []string, err error) {
-	return applyInBatches(ctx, p.Updates, p.server.apply, applied)
+	interrupted := func() error { return context.Cause(ctx) }
+	apply := func(ctx context.Context, u Update) outcome[Diff] { return p.server.apply(ctx, u, interrupted) }
+	return applyInBatches(ctx, p.Updates, apply, applied)
 }
 
-// apply runs the steps of an update until one fails.
-func (s *Server) apply(ctx context.Context, u Update) outcome[Diff] {
+// apply runs the steps of an update until one fails, or until interrupted returns an error before an interruptible one.
+func (s *Server) apply(ctx context.Context, u Update, interrupted func() error) outcome[Diff] {
 	for i, step := range u.steps() {
-		err := blame(step.position, step.name, step.run(ctx, s.client))
-		switch {
-		case err == nil:
+		if err := interrupted(); err != nil && step.interruptible {
+			return s.stoppedHalfway(ctx, u, err)
+		}
+
+		confirmed, err := step.run(ctx, s.client)
+		if err == nil {
 			continue
-		case i == 0 && isUnanswered(err):
+		}
+		failed := step.commands[confirmed]
+		err = blame(failed.position, failed.name, err)
+
+		switch {
+		case i == 0 && confirmed == 0 && isUnanswered(err):
 			return outcome[Diff]{err: err}
 		case errors.Is(err, client.ErrUncertain):
 			return outcome[Diff]{unknown: u.Name, err: err}
+		default:
+			return s.stoppedHalfway(ctx, u, err)
 		}
-
-		diff, readErr := s.changesSince(ctx, u)
-		if readErr != nil {
-			return outcome[Diff]{unknown: u.Name, err: err}
-		}
-		return outcome[Diff]{change: diff.unlessEmpty(), err: err}
 	}
 	return outcome[Diff]{change: &u.Diff}
+}
+
+// stoppedHalfway returns the outcome of an update that err has ended.
+func (s *Server) stoppedHalfway(ctx context.Context, u Update, err error) outcome[Diff] {
+	diff, readErr := s.changesSince(ctx, u)
+	if readErr != nil {
+		return outcome[Diff]{unknown: u.Name, err: err}
+	}
+	return outcome[Diff]{change: diff.unlessEmpty(), err: err}
 }
 
 // changesSince returns how the semaphore of an update has changed since that was planned.

@@ -206,26 +206,30 @@ func TestNewSemaphoreGrantsNothingBeforeItsLastOverride(t *testing.T) {
 	steps := plan(t, s, want).Updates[0].steps()
 
 	for i, step := range steps[:len(steps)-1] {
-		check(t, step.run(t.Context(), s.client))
+		_, err := step.run(t.Context(), s.client)
+		check(t, err)
 		if _, err := s.client.Acquire(t.Context(), "a", client.Wait(0)); !errors.Is(err, client.ErrNoPermit) {
 			t.Fatalf("after step %d: got %v, want no permit", i, err)
 		}
 	}
 }
 
+// acceptChanges is a server that has every semaphore, with capacity 9 and revision 7.
+func acceptChanges(args []string) string {
+	switch args[0] {
+	case "SEM.INFO":
+		return "*4\r\n+capacity\r\n:9\r\n+revision\r\n:7\r\n"
+	case "SEM.RESIZE":
+		return "*3\r\n:1\r\n:0\r\n:1\r\n"
+	default:
+		return "+OK\r\n"
+	}
+}
+
 // A late copy of any other command could undo a later change.
 func TestEveryChangeNamesARevision(t *testing.T) {
 	t.Parallel()
-	fake := testutil.Serve(t, func(args []string) string {
-		switch args[0] {
-		case "SEM.INFO":
-			return "*4\r\n+capacity\r\n:9\r\n+revision\r\n:7\r\n"
-		case "SEM.RESIZE":
-			return "*3\r\n:1\r\n:0\r\n:1\r\n"
-		default:
-			return "+OK\r\n"
-		}
-	})
+	fake := testutil.Serve(t, acceptChanges)
 	p := plan(t, connect(t, fake.Addr()), entry("a", 1, limited("g", 1), limited("h", 1)))
 	planning := len(fake.Commands())
 
@@ -237,7 +241,7 @@ func TestEveryChangeNamesARevision(t *testing.T) {
 		t.Errorf("got %q, want changes of the semaphore and of two groups", changes)
 	}
 	for _, change := range changes {
-		if !strings.HasSuffix(change, " IFREVISION 7") {
+		if !strings.Contains(change, " IFREVISION 7") {
 			t.Errorf("%q names no revision", change)
 		}
 	}
@@ -263,6 +267,45 @@ func TestInterruptedApplyReportsWhatItChanged(t *testing.T) {
 		t.Errorf("got %v, %d applied and %d unknown", err, len(reported), len(unknown))
 	}
 	wantStored(t, s, reported...)
+}
+
+func manyGroups(n int) []semfile.Group {
+	var groups []semfile.Group
+	for i := range n {
+		groups = append(groups, limited(fmt.Sprintf("%04d", i), 1))
+	}
+	return groups
+}
+
+func TestGroupsShareARevision(t *testing.T) {
+	t.Parallel()
+	fake := testutil.Serve(t, acceptChanges)
+	p := plan(t, connect(t, fake.Addr()), entry("a", 9, manyGroups(1000)...))
+
+	_, err := p.Apply(t.Context(), func(Diff) error { return nil })
+
+	check(t, err)
+	reads := slices.DeleteFunc(fake.Commands(), func(command string) bool { return command != "SEM.INFO a" })
+	if len(reads) > 10 {
+		t.Errorf("1000 groups took %d reads of the revision", len(reads))
+	}
+}
+
+func TestInterruptStopsOnlyALongListOfGroups(t *testing.T) {
+	t.Parallel()
+	s := connect(t, semservertest.Start(t))
+	short := entry("a", 5, manyGroups(3)...)
+	long := entry("b", 5, manyGroups(1000)...)
+	updates := plan(t, s, short, long).Updates
+	interrupted := func() error { return context.Canceled }
+
+	check(t, s.apply(t.Context(), updates[0], interrupted).err)
+	stopped := s.apply(t.Context(), updates[1], interrupted)
+
+	if !errors.Is(stopped.err, context.Canceled) || len(stopped.change.Groups) != semaphore.MaxBatch {
+		t.Errorf("got %v and %d changed groups", stopped.err, len(stopped.change.Groups))
+	}
+	wantStored(t, s, short, entry("b", 0, manyGroups(semaphore.MaxBatch)...))
 }
 
 func TestLostOutcomeIsReportedAsUnknown(t *testing.T) {
