@@ -165,7 +165,7 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	if result.ShortIdle && !m.warnedOfShortIdle {
 		m.warnedOfShortIdle = true
 		m.logger.Warn("semaphores take half of --max-memory or --max-semaphores, so those that an acquire creates now get a short idle time; "+
-			"for single-use names, add a template with a short idle time, or raise the limit", "idle", fsm.CrowdedIdle)
+			"for single-use names, add a template with a short idle time, or raise the limit", "idle", semaphore.CrowdedIdle)
 	}
 
 	m.replier.entryApplied(l.Term, result, m.state)

@@ -1,14 +1,8 @@
 package fsm
 
 import (
-	"time"
-
 	"github.com/semserver/semserver/semaphore"
 )
-
-// CrowdedIdle replaces a longer Limits.DefaultIdle for new semaphores while the state is crowded (see State.crowded).
-// An application that locks a new name for each order would otherwise fill the state with unused semaphores.
-const CrowdedIdle = 2 * time.Minute
 
 // errOtherGroup does not name the group, which may belong to another tenant.
 var errOtherGroup = semaphore.Errorf(semaphore.CodeConflict, "this holder is in another group; use the same GROUP or a new HOLDER")
@@ -95,9 +89,9 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 	if s.limits.DefaultIdle > 0 {
 		settings.Idle = semaphore.Some(min(s.limits.DefaultIdle, semaphore.MaxDuration))
 	}
-	shortIdle := s.crowded() && s.limits.DefaultIdle > CrowdedIdle && !template.Settings.Idle.Set
+	shortIdle := s.crowded() && s.limits.DefaultIdle > semaphore.CrowdedIdle && !template.Settings.Idle.Set
 	if shortIdle {
-		settings.Idle = semaphore.Some(CrowdedIdle)
+		settings.Idle = semaphore.Some(semaphore.CrowdedIdle)
 	}
 	settings = settings.With(template.Settings)
 

@@ -70,7 +70,7 @@ func TestOnlyTheDefaultIdleIsShortenedFromHalfOfALimit(t *testing.T) {
 	want := func(q semaphore.Request, idle time.Duration) {
 		t.Helper()
 		n.one(n.at(0, q))
-		if n.shortIdle != (idle == CrowdedIdle) {
+		if n.shortIdle != (idle == semaphore.CrowdedIdle) {
 			t.Errorf("%s: got ShortIdle %v for IDLE %v", q.Semaphore(), n.shortIdle, idle)
 		}
 		if got := n.info(0, q.Semaphore()).Settings.Idle.Value; got != idle {
@@ -86,7 +86,7 @@ func TestOnlyTheDefaultIdleIsShortenedFromHalfOfALimit(t *testing.T) {
 	for i := range 5 {
 		want(lock(fmt.Sprint(i)), 24*time.Hour)
 	}
-	want(lock("crowded"), CrowdedIdle)
+	want(lock("crowded"), semaphore.CrowdedIdle)
 	want(semaphore.Resize{Key: "crowded", Capacity: semaphore.SomeInt(2)}, 0)
 	want(semaphore.Create{Key: "created", Capacity: 1}, 0)
 	want(withIdle("template", time.Hour), time.Hour)

@@ -18,7 +18,7 @@ type Result struct {
 	Dropped      []*DroppedQueue    // more waits that ended, of all processes
 	Expired      []semaphore.Expiry // the leases that ended while they were held
 	Changes      []semaphore.Change // what operators have done, through any process
-	ShortIdle    bool               // a new semaphore got CrowdedIdle instead of Limits.DefaultIdle
+	ShortIdle    bool               // a new semaphore got semaphore.CrowdedIdle instead of Limits.DefaultIdle
 	Wall         int64              // the leader's wall clock, in Unix microseconds
 }
 

@@ -17,7 +17,7 @@
 //   - A group is one tenant of a semaphore. Each group has its own queue, and gets a fair share of the permits.
 //   - A semaphore is implicit if an [Acquire] created it. It is deleted when it has been unused for
 //     Limits.DefaultIdle, unless a [Create], [Resize] or [SetGroup] confirms it first. Cluster mode shortens that
-//     time for new semaphores while the cluster has very many semaphores; see fsm.CrowdedIdle.
+//     time for new semaphores while the cluster has very many semaphores; see [CrowdedIdle].
 //   - A revision identifies the latest change of a semaphore's settings. A change can name the one that it expects.
 //   - A [Template] holds the operator's settings for an implicit semaphore. The server chooses it by the key.
 //

@@ -42,6 +42,9 @@ const (
 	DefaultCount = 100
 	// HangUpGrace is how long a client that disconnects keeps its queue position. See Waiting.HangUp.
 	HangUpGrace = 5 * time.Second
+	// CrowdedIdle replaces a longer Limits.DefaultIdle for new semaphores while a cluster has very many. An application that
+	// locks a new name for each order would otherwise fill the state with unused semaphores.
+	CrowdedIdle = 2 * time.Minute
 )
 
 // maxLimit keeps the counts in Limits within 32 bits.

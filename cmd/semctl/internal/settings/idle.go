@@ -2,9 +2,9 @@ package settings
 
 import (
 	"context"
-	"time"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // The first resize of a semaphore that an acquire has created removes its idle time, so that the change lasts. The server
@@ -14,16 +14,13 @@ import (
 // SEM.INFO does not say where an idle time comes from. One that equals a default is left to the server, which keeps it
 // if it was set by a create or a resize.
 
-// crowdedIdle is fsm.CrowdedIdle, the default while a cluster has very many semaphores.
-const crowdedIdle = 2 * time.Minute
-
 // mayMakePermanent reports whether r lets the server decide on the idle time of a semaphore that has one.
 func (r Resize) mayMakePermanent(info client.Info) bool {
 	idle := info.Settings.Idle
 	if r.Settings.Idle != nil || idle == nil {
 		return false
 	}
-	return *idle == r.defaultIdle || *idle == crowdedIdle
+	return *idle == r.defaultIdle || *idle == semaphore.CrowdedIdle
 }
 
 // settingsFor returns the settings to send for a semaphore.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/semservertest"
 )
@@ -53,7 +52,7 @@ func TestResizePlanKeepsNoReplies(t *testing.T) {
 }
 
 func TestResizeDoesNotKeepTheIdleTimeOfACrowdedServer(t *testing.T) {
-	info := client.Info{Settings: client.Settings{Idle: new(fsm.CrowdedIdle)}}
+	info := client.Info{Settings: client.Settings{Idle: new(semaphore.CrowdedIdle)}}
 	if idle := (Resize{Capacity: 3}).settingsFor(info).Idle; idle != nil {
 		t.Errorf("the resize sets the idle time %v, want none", *idle)
 	}
