@@ -13,13 +13,14 @@ func ReadConfig(root *yaml.Node, known []string) (map[string]*yaml.Node, error) 
 		return nil, errorAt(root.Line, `expected keys and values, such as "max-clients: 100"`)
 	}
 
+	root = withoutAnchors(root, known)
 	for pair := range slices.Chunk(root.Content, 2) {
 		name := resolve(pair[0]).Value
-		if !slices.Contains(known, name) {
+		if !slices.Contains(known, name) && pair[0].Tag != mergeTag {
 			return nil, errorAt(pair[0].Line, "unknown setting %.60q", name) // there are too many to list
 		}
 	}
 
-	m, err := readMapping(root, known)
+	m, err := newMappingReader(known).read(root)
 	return m.values, err
 }

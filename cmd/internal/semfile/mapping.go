@@ -16,11 +16,25 @@ const mergeTag = "!!merge"
 // maxValueBytes fits the longest name in base64. Without a limit, each alias of a long value would cost its whole length.
 const maxValueBytes = 2 * semaphore.MaxName
 
-// HoldsAnchors reports whether an unknown top-level key is only there to define values for aliases. That is a mapping with an
-// anchor, as in "defaults: &defaults", or any key that starts with "x-", as in Docker Compose. No misspelled setting has either form.
-func HoldsAnchors(key string, value *yaml.Node) bool {
-	isAnchoredMapping := value.Kind == yaml.MappingNode && value.Anchor != ""
-	return isAnchoredMapping || strings.HasPrefix(key, "x-")
+// withoutAnchors returns a copy of a file's root without the unknown keys that only define values for aliases. Those are mappings
+// with an anchor, as in "defaults: &defaults", and keys that start with "x-", as in Docker Compose. A misspelled setting has
+// neither form.
+func withoutAnchors(root *yaml.Node, known []string) *yaml.Node {
+	if root.Kind != yaml.MappingNode {
+		return root
+	}
+
+	rest := *root
+	rest.Content = nil
+	for pair := range slices.Chunk(root.Content, 2) {
+		isKnown := slices.Contains(known, pair[0].Value) || pair[0].Tag == mergeTag
+		isAnchoredMapping := pair[1].Kind == yaml.MappingNode && pair[1].Anchor != ""
+		holdsAnchors := isAnchoredMapping || strings.HasPrefix(pair[0].Value, "x-")
+		if isKnown || !holdsAnchors {
+			rest.Content = append(rest.Content, pair...)
+		}
+	}
+	return &rest
 }
 
 // mapping is a YAML mapping whose keys are known and differ. It includes the merged keys.

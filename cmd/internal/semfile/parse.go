@@ -28,7 +28,8 @@ func Parse(r io.Reader) ([]Entry, error) {
 		return nil, errors.New("the file is empty")
 	}
 
-	top, err := newMappingReader([]string{Section}).read(withoutAnchors(root))
+	known := []string{Section}
+	top, err := newMappingReader(known).read(withoutAnchors(root, known))
 	if err != nil {
 		return nil, err
 	}
@@ -64,22 +65,6 @@ func CheckDistinct(entries []Entry) error {
 		positions[e.Name] = e.Position
 	}
 	return nil
-}
-
-// withoutAnchors returns a copy of the root without the keys for which HoldsAnchors is true.
-func withoutAnchors(root *yaml.Node) *yaml.Node {
-	if root.Kind != yaml.MappingNode {
-		return root
-	}
-
-	rest := *root
-	rest.Content = nil
-	for pair := range slices.Chunk(root.Content, 2) {
-		if pair[0].Value == Section || !HoldsAnchors(pair[0].Value, pair[1]) {
-			rest.Content = append(rest.Content, pair...)
-		}
-	}
-	return &rest
 }
 
 // ParseTemplates reads the value of Section in the server's configuration. Its entries have a well-formed glob in
