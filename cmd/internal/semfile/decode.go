@@ -76,9 +76,13 @@ func locate(text []byte, syntaxErr error) error {
 	case culprit == skipped:
 		// The mistake is further up, as with a quote that is never closed. The library names the line of such a start.
 		return fmt.Errorf("%sinvalid YAML: %s", prefix[1], problem)
-	default:
-		return errorAt(culprit, "invalid YAML: %s%s", problem, syntaxHint(text[starts[culprit-1]:starts[culprit]]))
 	}
+
+	// A no-break space turns its line into a text, so the library stumbles only over the next one.
+	if culprit > 1 && bytes.Contains(text[starts[culprit-2]:starts[culprit]], []byte(":\u00a0")) {
+		problem += "; replace the no-break space after a colon, here or in the line above, by a space"
+	}
+	return errorAt(culprit, "invalid YAML: %s%s", problem, syntaxHint(text[starts[culprit-1]:starts[culprit]]))
 }
 
 var (
@@ -91,6 +95,8 @@ func syntaxHint(line []byte) string {
 	switch {
 	case tabIndentation.Match(line):
 		return "; indent with spaces, not tabs"
+	case bytes.HasPrefix(line, []byte("```")):
+		return "; remove the fence of the Markdown block"
 	case unquotedGlob.Match(line):
 		return "; put the pattern in quotes"
 	default:

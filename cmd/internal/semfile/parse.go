@@ -84,8 +84,8 @@ type parser struct {
 	entries *mappingReader
 	groups  *mappingReader
 
-	groupLists    map[*yaml.Node]bool // those that an entry has used
-	aliasedGroups int                 // the groups in all further uses of those lists
+	groupLists    map[*yaml.Node][]Group // each is parsed only once, however many entries use it
+	aliasedGroups int                    // the groups in all further uses of those lists
 }
 
 // newParser returns a parser for entries that have their name under nameKey. extraKeys are allowed besides the settings.
@@ -94,7 +94,7 @@ func newParser(nameKey string, extraKeys ...string) *parser {
 		nameKey:    nameKey,
 		entries:    newMappingReader([]string{nameKey}, keyNames(new(Entry).keys()), extraKeys),
 		groups:     newMappingReader([]string{"name"}, keyNames(new(Group).keys()), []string{literalKey}),
-		groupLists: map[*yaml.Node]bool{},
+		groupLists: map[*yaml.Node][]Group{},
 	}
 }
 
@@ -172,19 +172,25 @@ func (p *parser) parseEntry(node *yaml.Node) (Entry, error) {
 		return Entry{}, e.Errorf("lease", "%w", err)
 	}
 
-	groups := m.values["groups"]
-	if groups == nil {
-		return e, nil
+	if list := m.values["groups"]; list != nil {
+		e.Groups, err = p.parseGroups(list, e.Line)
 	}
-	if p.groupLists[groups] {
-		p.aliasedGroups += len(groups.Content)
-	}
-	p.groupLists[groups] = true
-	if p.aliasedGroups > maxAliasedGroups {
-		return Entry{}, errorAt(e.Line, "aliases can add at most %d groups to one file", maxAliasedGroups)
-	}
-	e.Groups, err = parseList(groups, "groups", p.parseGroup)
 	return e, err
+}
+
+// parseGroups parses the groups of the entry on a line.
+func (p *parser) parseGroups(list *yaml.Node, line int) ([]Group, error) {
+	if groups, seen := p.groupLists[list]; seen {
+		p.aliasedGroups += len(groups)
+		if p.aliasedGroups > maxAliasedGroups {
+			return nil, errorAt(line, "aliases can add at most %d groups to one file", maxAliasedGroups)
+		}
+		return slices.Clone(groups), nil
+	}
+
+	groups, err := parseList(list, "groups", p.parseGroup)
+	p.groupLists[list] = groups
+	return groups, err
 }
 
 // CheckLease returns an error if the default lease is longer than the maximum. A server would reject such settings.

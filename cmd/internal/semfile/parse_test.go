@@ -124,6 +124,25 @@ func TestNestedMergesAreReadOnce(t *testing.T) {
 	wantSameEntries(t, file.String(), "semaphores: [{name: a, capacity: 1}]")
 }
 
+func TestAliasedGroupsAreReadOnce(t *testing.T) {
+	allocations := func(n int) float64 {
+		var file strings.Builder
+		fmt.Fprintf(&file, "x-a: &a {limit: 1}\nx-all: &all [{name: g, <<: [%s]}]\nsemaphores:\n", strings.Repeat("{<<: *a},", n))
+		for i := range n {
+			fmt.Fprintf(&file, "- {name: %d, capacity: 1, groups: *all}\n", i)
+		}
+		return testing.AllocsPerRun(1, func() {
+			if _, err := Parse(strings.NewReader(file.String())); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+
+	if small, large := allocations(50), allocations(500); large > 15*small {
+		t.Errorf("ten times the file takes %.0f allocations instead of %.0f", large, small)
+	}
+}
+
 func TestErrorsStayShort(t *testing.T) {
 	long := strings.Repeat("x", 100_000)
 	for _, value := range []string{"lease: " + long, "lease: " + long[:2000], "lease: *" + long, "lease: !" + long + " 1s", "? " + long} {
@@ -153,6 +172,8 @@ func TestParseNamesTheLine(t *testing.T) {
 		{start + strings.Repeat("#\n", 2000) + "\tlease: 1s\n", "line 2004: invalid YAML"},
 		{start + "- name: 'b\n" + strings.Repeat("  capacity: 1\n", 2000), "line 4: invalid YAML"},
 		{start + "  literal: maybe", "line 4: literal: expected true or false"},
+		{"```yaml\n" + start, "line 1: invalid YAML: found character that cannot start any token; remove the fence"},
+		{"semaphores:\n- name:\u00a0a\n  capacity: 1", "replace the no-break space"},
 		{start + "  <<: 5", "line 4: << needs keys and values"},
 		{start + "  <<: {}\n  <<: {}", "line 5: << is given twice"},
 		{start + "- &b {name: b, <<: *b}", "line 4: a mapping cannot merge itself"},
