@@ -161,6 +161,24 @@ func TestWordsAreTakenInAnyCase(t *testing.T) {
 	equal(t, "protected mode", c.server.Protected, false)
 }
 
+func TestFileTakesMerges(t *testing.T) {
+	c, _ := mustLoad(t, "--config="+writeFile(t, `
+defaults: &defaults {max-clients: 3, max-waiters: &few 3}
+x-plans: [&small {capacity: 2}]
+max-clients: 4
+<<: *defaults
+max-semaphores: *few
+semaphores: [{<<: *small, match: a}]`))
+	equal(t, "own key", c.server.MaxClients, 4)
+	equal(t, "merged key", c.server.Limits.MaxWaiters, 3)
+	equal(t, "alias", c.server.Limits.MaxSemaphores, 3)
+	equal(t, "template", c.server.Templates[0].Template.Capacity.Value, 2)
+
+	wantError(t, "expected a single value", "--config="+writeFile(t, "redis: &redis {url: a}"))
+	wantError(t, `unknown key "hlod"`, "--config="+writeFile(t, "<<: {hlod: 1s}"))
+	wantError(t, "cannot merge itself", "--config="+writeFile(t, "&root {<<: *root}"))
+}
+
 func TestInvalidFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"max-client: 5":           `line 1: unknown setting "max-client"`,
