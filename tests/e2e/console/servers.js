@@ -109,6 +109,13 @@ export async function startServer(t, { auth = false, flags = [] } = {}) {
   return server;
 }
 
+/** Starts a server on which "first" holds the only permit of "db". */
+export async function startWithHolder(t, options) {
+  const server = await startServer(t, options);
+  await server.acquire("db", "first", { capacity: 1 });
+  return server;
+}
+
 /** Starts the nodes node-0, node-1 and node-2. */
 export async function startCluster(t, options) {
   const peers = [await freeAddress(), await freeAddress(), await freeAddress()];
