@@ -1,0 +1,29 @@
+package httpapi
+
+type identity struct {
+	User        string   `json:"user"`
+	Mode        string   `json:"mode"`
+	Anonymous   bool     `json:"anonymous"` // the request had no credentials
+	Permissions []string `json:"permissions"`
+	GrafanaURL  string   `json:"grafana_url,omitempty"`
+}
+
+func (s *Server) whoAmI(r *request) response {
+	mode := "cluster"
+	if s.cfg.RedisMode {
+		mode = "redis"
+	}
+	return okResponse(identity{
+		User:        r.runner.User().Name,
+		Mode:        mode,
+		Anonymous:   !hasCredentials(r.Request),
+		Permissions: r.permissions(r.query.Get("semaphore")),
+		GrafanaURL:  s.cfg.GrafanaURL,
+	})
+}
+
+// permissions returns the commands and privileged options that the user may use on a semaphore. It never returns nil,
+// which JSON would show as null.
+func (r *request) permissions(key string) []string {
+	return append([]string{}, r.runner.Permissions(key)...)
+}
