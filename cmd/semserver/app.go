@@ -152,6 +152,7 @@ func (a *app) serveHTTP(registry prometheus.Gatherer) {
 		Buffers:         a.buffers,
 		Logger:          a.cfg.log,
 		RedisMode:       a.cfg.redisMode(),
+		MaxLease:        a.cfg.server.MaxLease,
 		GrafanaURL:      a.cfg.grafanaURL,
 		MaxConns:        a.cfg.maxHTTPConns,
 		AllowedHosts:    a.cfg.allowedHosts,

@@ -6,6 +6,7 @@ type identity struct {
 	Anonymous   bool     `json:"anonymous"` // the request had no credentials
 	Permissions []string `json:"permissions"`
 	GrafanaURL  string   `json:"grafana_url,omitempty"`
+	MaxLeaseMS  int64    `json:"max_lease_ms"`
 }
 
 func (s *Server) whoAmI(r *request) response {
@@ -19,6 +20,7 @@ func (s *Server) whoAmI(r *request) response {
 		Anonymous:   !hasCredentials(r.Request),
 		Permissions: r.permissions(r.query.Get("semaphore")),
 		GrafanaURL:  s.cfg.GrafanaURL,
+		MaxLeaseMS:  s.cfg.MaxLease.Milliseconds(),
 	})
 }
 

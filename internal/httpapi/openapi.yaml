@@ -20,13 +20,14 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [user, mode, anonymous, permissions]
+                required: [user, mode, anonymous, permissions, max_lease_ms]
                 properties:
                   user: {type: string}
                   mode: {type: string, description: "cluster or redis."}
                   anonymous: {type: boolean, description: "The request had no credentials."}
                   permissions: {type: array, items: {type: string}, description: "Allowed SEM commands, such as sem.release, sem.delete|force and sem.node|list."}
                   grafana_url: {type: string, description: "The server's --grafana-url, if it has one. Add the query parameter var-semaphore to select a semaphore."}
+                  max_lease_ms: {type: integer, format: int64, description: "The server's --max-lease."}
         default: {$ref: "#/components/responses/Error"}
   /v1/health:
     get:

@@ -11,9 +11,10 @@ import {
   says,
   section,
   shows,
+  signIn,
   submit,
 } from "./browser.js";
-import { eventually, startServer, startWithHolder } from "./servers.js";
+import { eventually, startRedisMode, startServer, startWithHolder } from "./servers.js";
 
 /**
  * Confirms the dialog, and lets the change of somebody else reach the server just ahead of the dialog's first request to
@@ -28,6 +29,23 @@ async function submitOvertaken(page, verb, action, otherChange) {
   const firstResponse = page.waitForResponse(`**/${action}`);
   await submit(page, verb);
   assert.equal((await firstResponse).status(), 409);
+}
+
+const dialogAlert = (page) => page.getByRole("dialog").getByRole("alert");
+
+/** Waits until the dialog shows an error at a field, and that field has the focus. */
+async function rejects(page, label, pattern) {
+  await says(field(page, label).and(page.locator("[aria-invalid=true]")).locator("+ small"), pattern);
+  assert.ok(await hasFocus(field(page, label)));
+}
+
+/** Confirms the dialog, and holds its next request to url back. It returns the route of that request. */
+async function confirmAndHold(page, verb, url) {
+  let hold;
+  const held = new Promise((resolve) => (hold = resolve));
+  await page.route(url, hold, { times: 1 });
+  await confirm(page, verb);
+  return held;
 }
 
 browserTest("a release is forced, and spares a later grant of the same holder", async (t, open) => {
@@ -108,7 +126,7 @@ browserTest("a semaphore is created and edited, and mistakes are explained", asy
   await field(page, "Default lease").fill("1.5s");
   await server.create("llm/eu", 1);
   await confirm(page, "Create");
-  await says(page.getByRole("alert"), /exists with CAPACITY 1/);
+  await rejects(page, "Name", /exists already/);
   await server.call("DELETE", "/v1/semaphores/llm%2Feu");
   await submit(page, "Create");
   await shows(page.locator("h1"), ["llm/eu"]);
@@ -177,10 +195,10 @@ browserTest("a group is added, paused, and loses its limit but not its other set
   await button(page, "Add group").click();
   await field(page, "Group").fill("acme");
   await field(page, "Limit").fill("0");
-  await field(page, "Weight").fill("3");
-  await field(page, "Budget").fill("5000/1d");
+  await field(page, "Weight").fill("101");
   await confirm(page, "Save");
-  await page.getByText("write 24h").waitFor();
+  await rejects(page, "Weight", /from 1 to 100\./);
+  await field(page, "Weight").fill("3");
   await field(page, "Budget").fill("5,00/h");
   await confirm(page, "Save");
   await page.getByText("Enter a whole number").waitFor();
@@ -202,4 +220,201 @@ browserTest("a group is added, paused, and loses its limit but not its other set
   await button(page, "Resume now").click();
   await submit(page, "Resume");
   await shows(holders(page), ["first"]);
+});
+
+for (const [mode, start] of [
+  ["cluster", startServer],
+  ["Redis", startRedisMode],
+]) {
+  browserTest(
+    `an edit keeps the idle time of a semaphore that a client has created, in ${mode} mode`,
+    async (t, open) => {
+      const server = await start(t);
+      await server.acquire("db", "first", { capacity: 1 });
+      const page = await open(server, "/semaphores/db");
+      await button(page, "Edit settings").click();
+      assert.equal(await field(page, "Delete when idle for").inputValue(), "24h");
+      await field(page, "Capacity").fill("2");
+      await submit(page, "Save");
+      assert.equal((await server.info("db")).idle_ms, 86_400_000);
+
+      await button(page, "Edit settings").click();
+      await field(page, "Delete when idle for").fill("");
+      await submit(page, "Save");
+      assert.equal((await server.info("db")).idle_ms, -1);
+    },
+  );
+
+  browserTest(`a change that fails jobs needs consent, in ${mode} mode`, async (t, open) => {
+    const server = await start(t);
+    await server.create("db", 10);
+    await server.acquire("db", "first", { permits: 7 });
+    await server.enqueue("db", "reindex", { permits: 5 });
+    await server.enqueue("db", "export", { permits: 4, cost: 900 });
+    const page = await open(server, "/semaphores/db");
+    await button(page, "Edit settings").click();
+    for (const [label, text, warning] of [
+      ["Budget", "800/h", /^“export” waits with a cost of 900, .* would fail\.$/],
+      ["Maximum hold", "1m", /^The new maximum hold would end the grant of “first”\.$/],
+    ]) {
+      await field(page, label).fill(text);
+      await confirm(page, "Save");
+      await says(dialogAlert(page), warning);
+      await field(page, label).fill("");
+    }
+    await field(page, "Capacity").fill("5");
+    await submit(page, "Save");
+
+    await button(page, "Edit settings").click();
+    await field(page, "Capacity").fill("4");
+    await confirm(page, "Save");
+    await says(dialogAlert(page), /^“reindex” waits for 5 permits, .* would fail\.$/);
+
+    // The consent does not cover another value.
+    await page.getByRole("checkbox").check();
+    await field(page, "Capacity").fill("3");
+    await confirm(page, "Save");
+    await says(dialogAlert(page), /“reindex” .* So would 1 other request\.$/);
+    assert.equal((await server.info("db")).waiters, 2);
+    await page.getByRole("checkbox").check();
+    await submit(page, "Save");
+    await page.getByText("The queue is empty").waitFor();
+  });
+}
+
+browserTest("a limit for groups warns only about the waiters to which it applies", async (t, open) => {
+  const server = await startServer(t, { auth: true });
+  await server.create("db", 10);
+  await server.post("db", "groups", { group: "acme", limit: 8 });
+  await server.acquire("db", "first", { permits: 10 });
+  await server.enqueue("db", "reindex", { group: "acme", permits: 5 });
+  await server.enqueue("db", "export", { group: "globex", permits: 3 });
+  const page = await open(server, "/semaphores/db");
+  await signIn(page, "admin");
+  await button(page, "Edit settings").click();
+  await field(page, "Limit per group").fill("2");
+  await confirm(page, "Save");
+  await says(dialogAlert(page), /^“export” waits for 3 permits, .* would fail\.$/);
+  await field(page, "Limit per group").fill("3");
+  await submit(page, "Save");
+
+  // Without a limit of its own, the group would get the default.
+  await button(page, "Edit acme").click();
+  for (const limit of ["4", ""]) {
+    await field(page, "Limit").fill(limit);
+    await shows(dialogAlert(page), []);
+    await confirm(page, "Save");
+    await says(dialogAlert(page), /^“reindex” waits for 5 permits/);
+  }
+  await field(page, "Limit").fill("0");
+  await submit(page, "Save");
+  assert.equal((await server.info("db")).waiters, 2);
+
+  await button(page, "Sign out").click();
+  await signIn(page, "nowaiters");
+  await button(page, "Edit settings").click();
+  await field(page, "Capacity").fill("9");
+  await confirm(page, "Save");
+  await says(dialogAlert(page), /^Not all waiters could be checked/);
+});
+
+browserTest("Cancel stops a slow save, or else the dialog stays for its outcome", async (t, open) => {
+  const server = await startWithHolder(t);
+  const page = await open(server);
+  await page.getByRole("link", { name: "db" }).click();
+  const dialog = page.getByRole("dialog");
+  async function saveSlowly(capacity, url) {
+    await button(page, "Edit settings").click();
+    await field(page, "Capacity").fill(capacity);
+    return confirmAndHold(page, "Save", url);
+  }
+  const sent = [];
+  page.on("request", (request) => request.method() === "POST" && sent.push(request.postDataJSON().capacity));
+
+  // The save has only begun to read.
+  const read = await saveSlowly("2", "**/semaphores/db");
+  await page.keyboard.press("Escape");
+  await dialog.waitFor({ state: "detached" });
+  await read.continue();
+
+  // The change meets another one, and is not sent again.
+  const overtaken = await saveSlowly("3", "**/resize");
+  await confirm(page, "Cancel");
+  await server.post("db", "resize", { capacity: 9 });
+  await overtaken.continue();
+  await dialog.waitFor({ state: "detached" });
+  assert.equal((await server.info("db")).capacity, 9);
+
+  const succeeding = await saveSlowly("4", "**/resize");
+  await confirm(page, "Cancel");
+  await says(dialogAlert(page), /already sent, and cannot be stopped/);
+  await succeeding.continue();
+  await says(dialogAlert(page), /The change has been made/);
+  await submit(page, "Close");
+
+  const failing = await saveSlowly("5", "**/resize");
+  for (let i = 0; i < 3; i++) await page.keyboard.press("Escape");
+  await page.goBack();
+  await shows(column(page, "Name"), ["db"]);
+  await server.call("DELETE", "/v1/semaphores/db?force=true");
+  await failing.continue();
+  await shows(dialogAlert(page), ["This semaphore no longer exists."]);
+  await submit(page, "Cancel");
+  assert.deepEqual(sent, [3, 4, 5]);
+});
+
+browserTest("a failed save says whether it may have changed something", async (t, open) => {
+  const page = await open(await startWithHolder(t), "/semaphores/db");
+  await button(page, "Edit settings").click();
+  await field(page, "Capacity").fill("2");
+  const read = await confirmAndHold(page, "Save", "**/semaphores/db");
+  await read.abort();
+  await says(dialogAlert(page), /Nothing was changed/);
+  const change = await confirmAndHold(page, "Save", "**/resize");
+  await change.fulfill({ status: 504, body: "<h1>A proxy has timed out</h1>" });
+  await says(dialogAlert(page), /may have been applied/);
+});
+
+browserTest("a form has the limits of the server, and names the field that exceeds one", async (t, open) => {
+  const server = await startRedisMode(t);
+  const page = await open(server);
+  await button(page, "New semaphore").click();
+  const name = "n".repeat(1024);
+  const largest = {
+    Name: name,
+    Capacity: "100,000",
+    "Default lease": "1d",
+    "Maximum hold": "36500d",
+    "Rate limit": "1000000000000/31d",
+    "Rate burst": "1000000000000",
+    Budget: "100/min",
+    Quarantine: "none",
+  };
+  for (const [label, text] of Object.entries(largest)) await field(page, label).fill(text);
+
+  // Each row ends with the same mistake as a request, which the server must reject too.
+  for (const [label, text, error, settings] of [
+    ["Name", "名".repeat(342), /at most 1,024 bytes/],
+    ["Capacity", "100001", /from 0 to 100,000/, { capacity: 100_001 }],
+    ["Default lease", "25h", /at most 24h \(--max-lease\)/, { lease_ms: 86_400_001 }],
+    ["Maximum hold", "36501d", /at most 36,500 days/, { max_hold_ms: 36_500 * 86_400_000 + 1 }],
+    ["Rate limit", "0/1m", /must be above 0/, { rate: 0, rate_period_ms: 60_000 }],
+    ["Rate limit", "5/0s", /must be above 0/, { rate: 5, rate_period_ms: 0 }],
+    ["Rate limit", "5/32d", /at most 31 days/, { rate: 5, rate_period_ms: 31 * 86_400_000 + 1 }],
+    ["Budget", "1000000000001/h", /from 1 to 1,000,000,000,000/, { budget: 1e12 + 1, budget_period_ms: 1 }],
+    ["Rate burst", "0", /from 1 to/, { rate: 5, rate_period_ms: 1, rate_burst: 0 }],
+  ]) {
+    await field(page, label).fill(text);
+    await page.keyboard.press("Enter");
+    await rejects(page, label, error);
+    await field(page, label).fill(largest[label]);
+    await assert.rejects(server.create(settings ? "other" : text, 1, settings), /"ERR"/);
+  }
+  await submit(page, "Create");
+  assert.equal((await server.info(name)).budget_period_ms, 60_000);
+
+  await button(page, "Edit settings").click();
+  await field(page, "Maximum lease").fill("1h");
+  await confirm(page, "Save");
+  await rejects(page, "Maximum lease", /shorter than the default lease/);
 });

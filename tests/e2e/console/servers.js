@@ -21,6 +21,7 @@ export const PASSWORD = "sésame:芝麻";
 const USERS = `user admin on >${PASSWORD} ~* +@all
 user viewer on >${PASSWORD} ~* +@connection +@read
 user nogroups on >${PASSWORD} ~* +@connection +@read -sem.groups
+user nowaiters on >${PASSWORD} ~* +@all -sem.waiters
 user team on >${PASSWORD} %R~* ~team-* +@all -@dangerous
 `;
 

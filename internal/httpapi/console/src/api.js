@@ -16,7 +16,7 @@ export const events = new EventTarget();
 
 /**
  * Returns the response body, plus `time`, the local time at which the server read the data.
- * An error from the server has `status` and `code`. A network error has no status.
+ * An error from the API has `status` and `code`. One from a reverse proxy has no code, and a network error has neither.
  */
 async function request(method, path, body) {
   // X-Requested-With suppresses the browser's own password prompt.
@@ -31,10 +31,16 @@ async function request(method, path, body) {
     signOut();
     events.dispatchEvent(new Event("unauthorized"));
   }
+  if (!response.ok) throw await errorIn(response);
   const result = response.status === 204 ? {} : await response.json();
-  if (!response.ok)
-    throw Object.assign(new Error(result.error?.message), { status: response.status, code: result.error?.code });
   return { ...result, time };
+}
+
+async function errorIn(response) {
+  const { status, statusText } = response;
+  const body = await response.json().catch(() => null);
+  const message = body?.error?.message ?? `HTTP ${status} ${statusText}`.trim();
+  return Object.assign(new Error(message), { status, code: body?.error?.code });
 }
 
 /** Reads through the server's cache, unless the cache may predate the user's own change. */
@@ -43,8 +49,18 @@ function read(path, query) {
   return request("GET", `${path}?${new URLSearchParams({ ...query, cached })}`);
 }
 
+/** One try to save a dialog. It may read first, and then sends a change. */
+export class Attempt {
+  /** The user has canceled, so no change may be sent. */
+  canceled = false;
+  /** A change is on its way, or has arrived. Nothing can call it back. */
+  sent = false;
+}
+
 /** Even a request that fails may have changed something. */
-async function change(method, path, body) {
+async function change(attempt, method, path, body) {
+  if (attempt.canceled) throw new Error("canceled");
+  attempt.sent = true;
   try {
     return await request(method, path, body);
   } finally {
@@ -57,16 +73,17 @@ async function change(method, path, body) {
  * Posts a change with the semaphore's current revision, so that a request that has timed out cannot undo a later change.
  * bodyFor gets the semaphore at that revision, and returns the body. If another change comes in between, it runs again.
  */
-async function revise(path, action, bodyFor) {
+async function revise(attempt, path, action, bodyFor) {
   const deadline = performance.now() + TIMEOUT_MS;
   while (performance.now() < deadline) {
-    const current = await request("GET", path);
+    const current = await info(path);
     const body = await bodyFor(current);
     try {
-      return await change("POST", `${path}/${action}`, { ...body, if_revision: current.revision });
+      return await change(attempt, "POST", `${path}/${action}`, { ...body, if_revision: current.revision });
     } catch (error) {
       if (error.code !== "CONFLICT") throw error;
     }
+    attempt.sent = false;
     await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS));
   }
   throw new InputError(t.keepsChanging);
@@ -126,21 +143,7 @@ export const health = () => request("GET", "/v1/health");
 export const history = (path) => read(`${path}/history`);
 export const listNodes = () => read("/v1/nodes");
 export const overview = (path) => read(`${path}/overview`, { count: MAX_ROWS });
-export const create = (path, settings) => change("PUT", path, settings);
-export const cancel = (path, { holder }) => change("POST", `${path}/cancel`, { holder });
-
-/** Pauses a group, or the whole semaphore if group is undefined. */
-export const pause = (path, ms, group) => change("POST", `${path}/pause`, { duration_ms: ms, group });
-
-/** Ends the pause of a group, or that of the whole semaphore if group is undefined. */
-export const resume = (path, group) => revise(path, "pause", () => ({ duration_ms: 0, group }));
-
-/** settingsFor gets the current semaphore, and returns the settings to change. */
-export const resize = (path, settingsFor) => revise(path, "resize", settingsFor);
-
-/** settingsFor returns the settings to change. What it reads is at least as new as the revision of the change. */
-export const setGroup = (path, group, settingsFor) =>
-  revise(path, "groups", async () => ({ group, ...(await settingsFor()) }));
+export const info = (path) => request("GET", path);
 
 /** Returns the current state of a group, or {} if it has no override and is not in use. */
 export async function findGroup(path, name) {
@@ -148,11 +151,49 @@ export async function findGroup(path, name) {
   return groups[0] ?? {};
 }
 
-export const remove = (path, force) => change("DELETE", `${path}?force=${force}`);
+/**
+ * Returns the current rows of a listing, such as "waiters". They are `incomplete` if the listing is very long, or the
+ * server refuses it.
+ */
+export async function readAll(path, listing) {
+  const rows = [];
+  let cursor;
+  try {
+    for (let i = 0; i < MAX_PAGES; i++) {
+      const query = new URLSearchParams({ count: MAX_ROWS, ...(cursor && { cursor }) });
+      const page = await request("GET", `${path}/${listing}?${query}`);
+      rows.push(...page[listing]);
+      cursor = page.next_cursor;
+      if (!cursor) return { rows, incomplete: false };
+    }
+  } catch (error) {
+    if (!error.code) throw error;
+  }
+  return { rows, incomplete: true };
+}
+
+// Each of the following functions makes a change, as part of an Attempt.
+
+export const create = (attempt, path, settings) => change(attempt, "PUT", path, settings);
+export const remove = (attempt, path, force) => change(attempt, "DELETE", `${path}?force=${force}`);
+export const cancel = (attempt, path, { holder }) => change(attempt, "POST", `${path}/cancel`, { holder });
+
+/** Pauses a group, or the whole semaphore if group is undefined. */
+export const pause = (attempt, path, ms, group) => change(attempt, "POST", `${path}/pause`, { duration_ms: ms, group });
+
+/** Ends the pause of a group, or that of the whole semaphore if group is undefined. */
+export const resume = (attempt, path, group) => revise(attempt, path, "pause", () => ({ duration_ms: 0, group }));
+
+/** settingsFor gets the current semaphore, and returns the settings to change. */
+export const resize = (attempt, path, settingsFor) => revise(attempt, path, "resize", settingsFor);
+
+/** settingsFor gets the current semaphore, and returns the group's settings to change. What it reads is no older. */
+export const setGroup = (attempt, path, group, settingsFor) =>
+  revise(attempt, path, "groups", async (semaphore) => ({ group, ...(await settingsFor(semaphore)) }));
 
 /**
  * The token keeps a stale page from releasing a later grant of the same holder. A holder that uses Redis directly has
  * the token 0, which is not sent.
  */
-export const release = (path, { holder, token }) =>
-  change("POST", `${path}/release`, { holder, token: token || null, force: true });
+export const release = (attempt, path, { holder, token }) =>
+  change(attempt, "POST", `${path}/release`, { holder, token: token || null, force: true });

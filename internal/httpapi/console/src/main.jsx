@@ -2,6 +2,7 @@ import { render } from "preact";
 import { useErrorBoundary, useRef, useState } from "preact/hooks";
 import * as api from "./api.js";
 import { Banner, PollStatus } from "./components/basics.jsx";
+import { useDialog } from "./components/Dialog.jsx";
 import { useEvent, usePoll } from "./hooks.js";
 import { language, t } from "./i18n.js";
 import { HealthBadge, HealthBanner, useHealth } from "./views/health.jsx";
@@ -25,12 +26,16 @@ function Console({ session, onSignIn }) {
   useEvent(window, "hashchange", () => setRoute(location.hash));
   const mayListNodes = session.mode !== "redis" && session.permissions.includes("sem.node|list");
   const health = useHealth(mayListNodes);
+
+  // The dialog outlives its view, so that leaving the view cannot hide the outcome of a change.
+  const [dialog, open] = useDialog();
   return (
     <Page
       navigation={<Navigation {...{ session, route, health, mayListNodes, onSignIn }} />}
       alert={<HealthBanner health={health} linked={mayListNodes && route !== "#/nodes"} />}
     >
-      <View key={route} route={route} session={session} />
+      <View key={route} route={route} session={session} open={open} />
+      {dialog}
     </Page>
   );
 }
@@ -64,14 +69,15 @@ function Connect({ onSession }) {
   return <PollStatus poll={usePoll(() => api.whoami().then(onSession))} />;
 }
 
-function View({ route, session }) {
+function View({ route, session, open }) {
   // Without this, a bug in a view would leave a blank page, or old data that looks current.
   const [error] = useErrorBoundary((error) => reportError(error));
   if (error) return <Banner>{t.crashed(error.message)}</Banner>;
 
   if (route === "#/nodes") return <Nodes />;
-  if (/^#\/semaphores\/[^/\\?#]+$/.test(route)) return <Semaphore path={route.replace("#", "/v1")} session={session} />;
-  return <Semaphores session={session} />;
+  if (/^#\/semaphores\/[^/\\?#]+$/.test(route))
+    return <Semaphore path={route.replace("#", "/v1")} session={session} open={open} />;
+  return <Semaphores session={session} open={open} />;
 }
 
 function Navigation({ session: { user, anonymous }, route, health, mayListNodes, onSignIn }) {

@@ -10,7 +10,17 @@ export class InputError extends Error {
 }
 
 const UNITS = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
-const DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|m|h)\s*/g;
+const DAY = 24 * UNITS.h;
+const INPUT_UNITS = { ...UNITS, d: DAY, min: UNITS.m };
+const DURATION_PART = /(\d+(?:\.\d+)?)(ms|min|s|m|h|d)\s*/g;
+
+// The fixed limits of the protocol. The server checks them too, but its errors do not know the form's fields.
+const MAX_NAME_BYTES = 1024;
+const MAX_REDIS_CAPACITY = 100_000;
+const MAX_WEIGHT = 100;
+const MAX_AMOUNT = 1_000_000_000_000;
+const MAX_DAYS = 100 * 365;
+const MAX_PERIOD_DAYS = 31;
 
 /** Formats milliseconds exactly, as in "1m30s". */
 export function durationText(ms) {
@@ -30,24 +40,37 @@ export const bucketText = (owner, name, format = formatNumber) =>
 export const bucketWithBurst = (owner, name) => t.withBurst(bucketText(owner, name), owner[`${name}_burst`]);
 
 /** Returns the milliseconds of a text such as "1m30s". */
-export function parseDuration(text, field) {
+export function parseDuration(text, field, maxDays = MAX_DAYS) {
   if (text === "0") return 0;
-  if (/^[\d.]* ?d(ays?)?(\d|\b)/.test(text)) throw new InputError(t.noDays, field);
   let ms = 0;
-  for (const [, amount, unit] of text.matchAll(DURATION_PART)) ms += amount * UNITS[unit];
+  for (const [, amount, unit] of text.matchAll(DURATION_PART)) ms += amount * INPUT_UNITS[unit];
 
   // A positive time must not round to 0, which would switch the setting off.
   const valid = text !== "" && text.replace(DURATION_PART, "") === "" && (ms === 0 || ms >= 1);
-  if (!valid || ms > Number.MAX_SAFE_INTEGER) throw new InputError(t.invalidDuration, field);
+  if (!valid) throw new InputError(t.invalidDuration, field);
+  if (ms > maxDays * DAY) throw new InputError(t.timeTooLong(maxDays), field);
   return Math.round(ms);
 }
 
-function parseCount(text, field) {
+function parseCount(text, field, min = 0, max = Number.MAX_SAFE_INTEGER) {
   // Commas may only separate thousands, as the console prints them. "1,5" could mean one and a half.
   if (/^[1-9]\d{0,2}(,\d{3})+$/.test(text)) text = text.replaceAll(",", "");
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text))) throw new InputError(t.invalidCount, field);
-  return Number(text);
+  if (!/^\d+$/.test(text)) throw new InputError(t.invalidCount, field);
+  const count = Number(text);
+  if (count < min || count > max) throw new InputError(t.outOfRange(min, max), field);
+  return count;
 }
+
+/** Returns the name of a semaphore or a group. */
+export function parseName(text, field) {
+  const name = text.trim();
+  if (name === "") throw new InputError(t.required, field);
+  if (new TextEncoder().encode(name).length > MAX_NAME_BYTES)
+    throw new InputError(t.nameTooLong(MAX_NAME_BYTES), field);
+  return name;
+}
+
+const isOff = (text) => ["", "0", "none"].includes(text);
 
 // A setting converts one or two inputs. toForm returns their texts, given a semaphore or a group. toBody returns the
 // members of a request, given the texts. An empty text switches the setting off, unless the setting says otherwise.
@@ -55,16 +78,16 @@ function parseCount(text, field) {
 const scalar = (name, format, parse) => ({
   inputs: [name],
   toForm: (owner) => ({ [name]: owner[name] > 0 ? format(owner[name]) : "" }),
-  toBody: (form) => ({ [name]: parse(form[name] || "0", name) }),
+  toBody: (form) => ({ [name]: isOff(form[name]) ? 0 : parse(form[name], name) }),
 });
 const count = (name) => scalar(name, String, parseCount);
 const duration = (name) => scalar(name, durationText, parseDuration);
 
 /** A number for which 0 is a value of its own. read returns its value, or -1 if the input should be empty. */
-const exactCount = (name, read) => ({
+const exactCount = (name, read, min, max) => ({
   inputs: [name],
   toForm: (owner) => ({ [name]: read(owner) >= 0 ? String(read(owner)) : "" }),
-  toBody: (form) => ({ [name]: parseCount(form[name], name) }),
+  toBody: (form) => ({ [name]: parseCount(form[name], name, min, max) }),
 });
 
 /** A rate or a budget with its burst. read returns its amount, or -1 if the inputs should be empty. */
@@ -80,17 +103,21 @@ function bucket(name, defaultBurst, read = (owner) => owner[name]) {
       return { [name]: on ? bucketText(owner, name, String) : "", [burst]: ownBurst ? String(owner[burst]) : "" };
     },
     toBody(form) {
-      if (form[name] === "" || form[name] === "0") {
+      if (isOff(form[name])) {
         if (form[burst]) throw new InputError(t.burstAlone, burst);
         return { [name]: 0, [period]: 0 };
       }
-      const [, amount, time] = form[name].match(/^([\d,]+)\s*\/\s*(.+)$/) ?? [];
-      if (!amount) throw new InputError(t.invalidRate, name);
+      const [, amountText, time] = form[name].match(/^([\d,]+)\s*\/\s*(.+)$/) ?? [];
+      if (!amountText) throw new InputError(t.invalidRate, name);
+      if (Number(amountText) === 0) throw new InputError(t.zeroRate, name);
+      const amount = parseCount(amountText, name, 1, MAX_AMOUNT);
+      const ms = parseDuration(time in INPUT_UNITS ? `1${time}` : time, name, MAX_PERIOD_DAYS);
+      if (ms === 0) throw new InputError(t.zeroRate, name);
       return {
-        [name]: parseCount(amount, name),
-        [period]: parseDuration(time in UNITS ? `1${time}` : time, name),
+        [name]: amount,
+        [period]: ms,
         // Without a burst, the server would keep the one that the user has just cleared.
-        [burst]: form[burst] ? parseCount(form[burst], burst) : defaultBurst(parseCount(amount, name)),
+        [burst]: form[burst] ? parseCount(form[burst], burst, 1, MAX_AMOUNT) : defaultBurst(amount),
       };
     },
   };
@@ -102,7 +129,7 @@ const groupBudgetBurst = (amount) => amount;
 
 /** The settings of a semaphore. Redis mode has no groups. */
 export const semaphoreSettings = (mode) => [
-  exactCount("capacity", (semaphore) => semaphore.capacity),
+  exactCount("capacity", (semaphore) => semaphore.capacity, 0, mode === "redis" ? MAX_REDIS_CAPACITY : undefined),
   duration("lease_ms"),
   duration("max_lease_ms"),
   duration("max_hold_ms"),
@@ -117,15 +144,20 @@ export const semaphoreSettings = (mode) => [
 
 export const GROUP_SETTINGS = [
   exactCount("limit", (group) => group.own_limit),
-  exactCount("weight", (group) => (group.weight > 1 ? group.weight : -1)),
+  exactCount("weight", (group) => (group.weight > 1 ? group.weight : -1), 1, MAX_WEIGHT),
   bucket("rate", rateBurst, (group) => group.own_rate),
   bucket("budget", groupBudgetBurst, (group) => group.own_budget),
 ];
 
-/** Rejects a default lease above the maximum. The server would too, but it does not know the form's fields. */
-export function checkLeases(form) {
-  const [lease, maximum] = ["lease_ms", "max_lease_ms"].map((name) => parseDuration(form[name].trim() || "0", name));
-  if (maximum > 0 && lease > maximum) throw new InputError(t.leaseTooLong, "lease_ms");
+/** Rejects a body that puts the default lease above the maximum. semaphore is {} for a new one. */
+export function checkLeases(body, semaphore, serverMaximum) {
+  if (body.lease_ms > serverMaximum) throw new InputError(t.leaseAboveServer(durationText(serverMaximum)), "lease_ms");
+  const { lease_ms, max_lease_ms } = { ...semaphore, ...body };
+  if (max_lease_ms > 0 && lease_ms > max_lease_ms) {
+    throw body.lease_ms
+      ? new InputError(t.leaseTooLong, "lease_ms")
+      : new InputError(t.maxLeaseTooShort, "max_lease_ms");
+  }
 }
 
 /** Returns the texts of a form for a semaphore or a group. They are all empty for {}. */

@@ -1,10 +1,14 @@
 import { createContext } from "preact";
 import { useContext, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { Attempt } from "../api.js";
+import { useEvent } from "../hooks.js";
 import { t } from "../i18n.js";
+import { Warning } from "../impact.js";
 import { InputError } from "../settings.js";
 import { Banner } from "./basics.jsx";
 
-const Failure = createContext();
+/** The state of the Dialog around a Field. */
+const State = createContext();
 
 /**
  * Returns [dialog, open]. open takes an action, which is the properties of a Dialog. The action is fixed from then on,
@@ -15,40 +19,91 @@ export function useDialog() {
   return [action && <Dialog {...action} onClose={() => setAction(null)} />, setAction];
 }
 
-/** A modal dialog that calls run with the values of its fields. If run fails, it stays open and shows the error. */
-function Dialog({ title, hint, fields, verb, dismiss = t.cancel, tone = "", wide, run, onClose }) {
+/**
+ * A modal dialog that calls run with the values of its fields and an Attempt. If run fails, the dialog stays open and
+ * shows the error. After a Warning, it adds the checkbox "anyway". After a success, it goes to the route that
+ * destination returns for the values, if there is one.
+ *
+ * Cancel, Escape and the browser's Back stop an attempt. If its change is already sent, the dialog stays for the outcome.
+ */
+function Dialog({ title, hint, fields, verb, dismiss = t.cancel, tone = "", wide, run, destination, onClose }) {
   const dialog = useRef();
-  const [{ busy, error }, setState] = useState({});
-  const close = () => dialog.current?.close();
+  const running = useRef(); // the Attempt, until it ends
+  const [state, setState] = useState({});
+  const { busy, tooLate, done, error, sent } = state;
   useLayoutEffect(() => dialog.current.showModal(), []);
+  useEvent(window, "hashchange", cancel);
+
+  /** Cancels the running attempt, if there is one. It reports whether that was in time. */
+  function stop() {
+    const attempt = running.current;
+    if (!attempt) return true;
+    attempt.canceled = true;
+    if (attempt.sent) setState({ busy: true, tooLate: true });
+    return !attempt.sent;
+  }
+
+  function cancel() {
+    if (stop()) dialog.current.close();
+  }
+
+  function onEscape(event) {
+    if (!stop()) event.preventDefault();
+  }
+
+  // A browser lets a page refuse only the first Escape.
+  function onClosed() {
+    if (stop()) onClose();
+    else dialog.current.showModal();
+  }
+
+  // The consent to a warning is for the values that have caused it.
+  function onInput(event) {
+    if (error instanceof Warning && event.target.name !== "anyway") setState({});
+  }
 
   async function submit(event) {
     event.preventDefault();
-    if (busy) return;
+    if (running.current || done) return;
     const form = event.target;
+    const values = Object.fromEntries(new FormData(form));
+    const attempt = new Attempt();
+    running.current = attempt;
     setState({ busy: true });
-    try {
-      await run(Object.fromEntries(new FormData(form)));
-      close();
-    } catch (error) {
-      setState({ error });
+    const error = await run(values, attempt).then(
+      () => null,
+      (error) => error,
+    );
+    running.current = null;
+
+    if (attempt.canceled && !attempt.sent) {
+      dialog.current?.close();
+    } else if (error) {
+      setState({ error, sent: attempt.sent });
       if (error.field) form.elements[error.field].focus();
+    } else if (attempt.canceled) {
+      setState({ done: true });
+    } else {
+      dialog.current?.close();
+      if (destination) location.hash = destination(values);
     }
   }
 
   return (
-    <dialog ref={dialog} class={wide && "wide"} aria-label={title} onClose={onClose}>
-      <form onSubmit={submit}>
+    <dialog ref={dialog} class={wide && "wide"} aria-label={title} onCancel={onEscape} onClose={onClosed}>
+      <form onSubmit={submit} onInput={onInput}>
         <h2>{title}</h2>
         <p class="muted">{hint}</p>
-        <Failure.Provider value={error}>{fields}</Failure.Provider>
+        <State.Provider value={state}>{fields}</State.Provider>
         <footer>
-          {error && !error.field && <Banner>{describe(error)}</Banner>}
+          {tooLate && <Banner tone="warning">{t.tooLate}</Banner>}
+          {done && <Banner tone="warning">{t.madeAnyway}</Banner>}
+          {error && !error.field && <Failure error={error} sent={sent} />}
           <div class="row end">
-            <button type="button" onClick={close}>
-              {dismiss}
+            <button type="button" aria-disabled={tooLate} onClick={cancel}>
+              {done ? t.close : dismiss}
             </button>
-            <button class={`primary ${tone}`} aria-disabled={busy}>
+            <button class={`primary ${tone}`} aria-disabled={busy} hidden={done}>
               {verb}
             </button>
           </div>
@@ -58,16 +113,32 @@ function Dialog({ title, hint, fields, verb, dismiss = t.cancel, tone = "", wide
   );
 }
 
-function describe(error) {
+function Failure({ error, sent }) {
+  if (!(error instanceof Warning)) return <Banner>{describe(error, sent)}</Banner>;
+  return (
+    <>
+      <Banner tone="warning">{error.message}</Banner>
+      <label class="row">
+        <input type="checkbox" name="anyway" />
+        {t.impact.anyway}
+      </label>
+    </>
+  );
+}
+
+/** The server's messages are written for clients of the protocol, so they are only the last resort. */
+function describe(error, sent) {
   if (error instanceof InputError) return error.message;
-  if (!error.status) return t.uncertain;
-  return error.code === "INUSE" ? t.stillHeld : error.message;
+  if (!error.code) return sent ? t.uncertain : t.notSent;
+  if (error.code === "UNCERTAIN") return sent ? t.unconfirmed : t.unavailable;
+  if (["CLUSTERDOWN", "SHUTDOWN", "BUSY"].includes(error.code)) return t.unavailable;
+  return t.rejected[error.code] ?? t.serverSays(error.message);
 }
 
 /** A text field of a Dialog. An InputError for this field replaces its hint. */
 export function Field({ name, label, hint, ...input }) {
   const id = useId();
-  const error = useContext(Failure);
+  const { error, busy, done } = useContext(State);
   const invalid = error?.field === name;
   return (
     <div class="field">
@@ -78,6 +149,7 @@ export function Field({ name, label, hint, ...input }) {
         autocomplete="off"
         autocapitalize="off"
         spellcheck={false}
+        readOnly={busy || done}
         aria-invalid={invalid}
         aria-describedby={`${id}-hint`}
         onFocus={(event) => event.target.select()}

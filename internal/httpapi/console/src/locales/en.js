@@ -306,17 +306,50 @@ export default {
   invalidName: "A browser cannot use this name. Use semctl.",
   invalidCount: "Enter a whole number, such as 20.",
   invalidDuration: "Enter a time with a unit, such as 500ms, 30s or 1h30m.",
-  noDays: "There is no unit for days, so write 24h for a day.",
+  outOfRange: (min, max) => `Enter a number from ${number(min)} to ${number(max)}.`,
+  timeTooLong: (days) => `The time can be at most ${count(days, "day")}.`,
+  nameTooLong: (bytes) => `A name can have at most ${number(bytes)} bytes.`,
+  nameTaken: "A semaphore with this name exists already.",
   invalidRate: "Enter an amount and a time, such as 950/1m.",
+  zeroRate: "The amount and the time must be above 0. To remove the limit, clear this field.",
   leaseTooLong: "This exceeds the maximum lease.",
+  maxLeaseTooShort: "This is shorter than the default lease.",
+  leaseAboveServer: (time) => `This server allows at most ${time} (--max-lease).`,
   burstAlone: "A burst needs its rate limit or budget. Set that, or clear this.",
   noGroupSetting: "Enter a limit, a weight, a rate limit or a budget.",
+
+  // The harm that a change would do
+  impact: {
+    permits: (name, permits) =>
+      `${quote(name)} waits for ${count(permits, "permit")}, which is more than the new limit. Its request would fail.`,
+    cost: (name, cost) =>
+      `${quote(name)} waits with a cost of ${number(cost)}, which is more than the new budget. Its request would fail.`,
+    moreWaiters: (n) => `So would ${count(n, "other request")}.`,
+    unknownWaiters: "Not all waiters could be checked. Any that needs more than a new limit would fail.",
+    hold: (name) => `The new maximum hold would end the grant of ${quote(name)}.`,
+    moreHolders: (n) => `It would also end ${count(n, "other grant")}.`,
+    unknownHolders:
+      "Not all holders could be checked. Any that is older than the new maximum hold would lose its permits.",
+    anyway: "Make the change anyway",
+  },
 
   // Actions
   actions: "Actions",
   cancel: "Cancel",
   save: "Save",
+  close: "Close",
+  tooLate: "The change is already sent, and cannot be stopped. Waiting for the server’s answer…",
+  madeAnyway: "It was too late to cancel. The change has been made.",
+  notSent: "The server did not respond. Nothing was changed.",
   uncertain: "The server did not respond. The change may have been applied.",
+  unconfirmed: "The server could not confirm the change. It may have been applied.",
+  unavailable: "The server cannot make changes right now. Nothing was changed, so try again.",
+  rejected: {
+    NOSEM: "This semaphore no longer exists.",
+    NOPERM: "Your user does not have the permission for this change.",
+    INUSE: "Permits of this semaphore are still held. Release or revoke them to delete it.",
+    OOM: "The memory for semaphores is full. Nothing was changed.",
+  },
   keepsChanging: "Others kept changing this semaphore. Try again.",
   newSemaphore: "New semaphore",
   create: "Create",
@@ -352,7 +385,6 @@ export default {
   delete: "Delete",
   deleteTitle: (name) => `Delete ${quote(name)}?`,
   deleteHint: "Its settings are removed, and its waiters get an error. This cannot be undone.",
-  stillHeld: "Permits of this semaphore are still held. Release or revoke them to delete it.",
   force: "Also revoke permits that are held",
 
   // Nodes

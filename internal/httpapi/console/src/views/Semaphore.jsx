@@ -1,6 +1,5 @@
 import * as api from "../api.js";
 import { Card, Clock, Empty, Heading, Polled, Stat } from "../components/basics.jsx";
-import { useDialog } from "../components/Dialog.jsx";
 import { Status } from "../components/Status.jsx";
 import { usePoll } from "../hooks.js";
 import { formatMeasured, formatNumber, NONE, t } from "../i18n.js";
@@ -11,10 +10,9 @@ import { Causes } from "./Causes.jsx";
 import { Charts, Events, useHistory } from "./history.jsx";
 import { Clients } from "./listings.jsx";
 
-export function Semaphore({ path, session }) {
+export function Semaphore({ path, session, open }) {
   const poll = usePoll(() => api.overview(path));
   const history = useHistory(path);
-  const [dialog, open] = useDialog();
   const deleted = poll.error?.code === "NOSEM";
 
   // The history is still there when the semaphore is gone, or cannot be read.
@@ -36,7 +34,6 @@ export function Semaphore({ path, session }) {
           <Events history={history} />
         </>
       )}
-      {dialog}
     </>
   );
 }

@@ -1,7 +1,6 @@
 import { useState } from "preact/hooks";
 import * as api from "../api.js";
 import { Banner, Empty, Heading, Name, Polled, Search, Stat, Usage } from "../components/basics.jsx";
-import { useDialog } from "../components/Dialog.jsx";
 import { Status } from "../components/Status.jsx";
 import { largest, Table } from "../components/Table.jsx";
 import { POLL_INTERVAL_MS, usePoll } from "../hooks.js";
@@ -52,10 +51,9 @@ const COLUMNS = [
 /** The server reads every semaphore in the list, so a long list is updated less often. */
 const intervalAfter = ({ semaphores }) => POLL_INTERVAL_MS * Math.max(1, semaphores.length / 1000);
 
-export function Semaphores({ session }) {
+export function Semaphores({ session, open }) {
   const poll = usePoll(api.listSemaphores, intervalAfter);
   const [filter, setFilter] = useState("");
-  const [dialog, open] = useDialog();
   const create = actions.create(session.mode);
   return (
     <>
@@ -68,7 +66,6 @@ export function Semaphores({ session }) {
         </div>
       </Heading>
       <Polled poll={poll}>{(list) => <List {...list} filter={filter.trim().toLowerCase()} />}</Polled>
-      {dialog}
     </>
   );
 }

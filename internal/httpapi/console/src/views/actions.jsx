@@ -2,6 +2,7 @@
 import * as api from "../api.js";
 import { Field } from "../components/Dialog.jsx";
 import { t } from "../i18n.js";
+import { checkGroup, checkResize } from "../impact.js";
 import { visible } from "../names.js";
 import { clientName, groupName } from "../reasons.js";
 import {
@@ -12,6 +13,7 @@ import {
   InputError,
   merge,
   parseDuration,
+  parseName,
   semaphoreSettings,
   toForm,
 } from "../settings.js";
@@ -34,6 +36,22 @@ function Inputs({ texts, placeholders = {}, hints = t.settingHint, focus }) {
   );
 }
 
+const routeOf = (name) => `#/semaphores/${encodeURIComponent(name)}`;
+
+/** Returns the server's --max-lease. The session may be older than the server's last restart. */
+const serverMaxLease = async () => (await api.whoami()).max_lease_ms;
+
+/** It is false if the user may not know. */
+async function exists(path) {
+  try {
+    await api.info(path);
+    return true;
+  } catch (error) {
+    if (error.code === "NOSEM" || error.code === "NOPERM") return false;
+    throw error;
+  }
+}
+
 export function create(mode) {
   const settings = semaphoreSettings(mode);
   const empty = toForm(settings, {});
@@ -51,18 +69,22 @@ export function create(mode) {
         <Inputs texts={optional} />
       </>
     ),
-    async run(form) {
-      const name = form.name.trim();
-      if (name === "") throw new InputError(t.required, "name");
+    async run(form, attempt) {
+      const name = parseName(form.name, "name");
       if (name === "." || name === "..") throw new InputError(t.invalidName, "name");
       if (form.capacity.trim() === "") throw new InputError(t.required, "capacity");
       const body = changes(settings, empty, form);
-      checkLeases(form);
+      checkLeases(body, {}, await serverMaxLease());
 
-      const path = `/v1/semaphores/${encodeURIComponent(name)}`;
-      await api.create(path, body);
-      location.hash = path.replace("/v1", "#");
+      // The server accepts an existing semaphore that has these settings, even if it has others that the form lacks.
+      const path = routeOf(name).replace("#", "/v1");
+      const taken = new InputError(t.nameTaken, "name");
+      if (await exists(path)) throw taken;
+      await api.create(attempt, path, body).catch((error) => {
+        throw error.code === "CONFLICT" ? taken : error;
+      });
     },
+    destination: (form) => routeOf(form.name.trim()),
   };
 }
 
@@ -76,14 +98,18 @@ export function edit(semaphore, mode, focus) {
     hint: t.editHint,
     wide: true,
     fields: <Inputs texts={before} focus={focus} />,
-    async run(form) {
-      const edits = changes(settings, before, form);
-      checkLeases(form);
-      if (Object.keys(edits).length === 0) return;
+    async run(form, attempt) {
+      if (Object.keys(changes(settings, before, form)).length === 0) return;
 
-      await api.resize(semaphore.path, (current) =>
-        changes(settings, before, merge(before, form, toForm(settings, current))),
-      );
+      const maxLease = await serverMaxLease();
+      await api.resize(attempt, semaphore.path, async (current) => {
+        const body = changes(settings, before, merge(before, form, toForm(settings, current)));
+        checkLeases(body, current, maxLease);
+        if (!form.anyway) await checkResize(current, body);
+
+        // The first resize of a semaphore that a client has created removes its idle time, unless it repeats it.
+        return current.idle_ms > 0 ? { idle_ms: current.idle_ms, ...body } : body;
+      });
     },
   };
 }
@@ -112,12 +138,15 @@ export function addGroup(semaphore) {
         <Inputs texts={empty} placeholders={groupDefaults(semaphore)} hints={groupHints()} />
       </>
     ),
-    async run(form) {
-      const group = form.group.trim();
-      if (group === "") throw new InputError(t.required, "group");
+    async run(form, attempt) {
+      const group = parseName(form.group, "group");
       const body = changes(settings, empty, form);
       if (Object.keys(body).length === 0) throw new InputError(t.noGroupSetting);
-      await api.setGroup(semaphore.path, group, () => body);
+
+      await api.setGroup(attempt, semaphore.path, group, async (current) => {
+        if (!form.anyway) await checkGroup(current, group, body);
+        return body;
+      });
     },
   };
 }
@@ -139,12 +168,14 @@ export function editGroup(semaphore, group, focus) {
     hint: t.editGroupHint,
     wide: true,
     fields: <Inputs texts={before} placeholders={groupDefaults(semaphore)} hints={groupHints()} focus={focus} />,
-    async run(form) {
+    async run(form, attempt) {
       if (Object.keys(bodyFor(form)).length === 0) return;
 
-      await api.setGroup(semaphore.path, group.group, async () => {
-        const current = await api.findGroup(semaphore.path, group.group);
-        return bodyFor(merge(before, form, toForm(settings, current)));
+      await api.setGroup(attempt, semaphore.path, group.group, async (current) => {
+        const currentGroup = await api.findGroup(semaphore.path, group.group);
+        const body = bodyFor(merge(before, form, toForm(settings, currentGroup)));
+        if (!form.anyway) await checkGroup(current, group.group, body);
+        return body;
       });
     },
   };
@@ -157,10 +188,10 @@ export const pause = ({ name, path }, group) => ({
   title: group ? t.pauseGroupTitle(groupName(group)) : t.pauseTitle(name),
   hint: t.pauseHint,
   fields: <Field name="duration" label={t.duration} hint={t.durationHint} defaultValue="1m" />,
-  async run(form) {
+  async run(form, attempt) {
     const ms = parseDuration(form.duration.trim(), "duration");
     if (ms === 0) throw new InputError(t.invalidDuration, "duration");
-    await api.pause(path, ms, group?.group);
+    await api.pause(attempt, path, ms, group?.group);
   },
 });
 
@@ -170,7 +201,7 @@ export const resume = ({ name, path }, group) => ({
   verb: t.resume,
   title: group ? t.resumeGroupTitle(groupName(group)) : t.resumeTitle(name),
   hint: t.resumeHint,
-  run: () => api.resume(path, group?.group),
+  run: (form, attempt) => api.resume(attempt, path, group?.group),
 });
 
 export const togglePause = (semaphore, group) =>
@@ -183,8 +214,8 @@ export const release = ({ path }, grant) => ({
   hint: t.releaseHint,
   tone: "danger",
   fields: <HolderID {...grant} />,
-  async run() {
-    const { released } = await api.release(path, grant);
+  async run(form, attempt) {
+    const { released } = await api.release(attempt, path, grant);
     if (!released) throw new InputError(t.notHeld);
   },
 });
@@ -197,8 +228,8 @@ export const cancel = ({ path }, waiter) => ({
   hint: t.cancelHint,
   tone: "danger",
   fields: <HolderID {...waiter} />,
-  async run() {
-    const { canceled } = await api.cancel(path, waiter);
+  async run(form, attempt) {
+    const { canceled } = await api.cancel(attempt, path, waiter);
     if (!canceled) throw new InputError(t.notWaiting);
   },
 });
@@ -224,8 +255,6 @@ export const remove = ({ name, path }, mayForce) => ({
       {t.force}
     </label>
   ),
-  async run(form) {
-    await api.remove(path, "force" in form);
-    location.hash = "#/";
-  },
+  run: (form, attempt) => api.remove(attempt, path, "force" in form),
+  destination: () => "#/",
 });
