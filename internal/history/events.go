@@ -106,8 +106,15 @@ func describeGrant(e *wire.Event, grant semaphore.Expiry) {
 	}
 }
 
-// shorten returns a copy of the start of a text. A slice would keep all of it in memory.
-func shorten(text string) string { return strings.Clone(text[:min(len(text), maxEventText)]) }
+// shorten returns a copy of a text, or of its start and an ellipsis. A slice would keep all of it in memory.
+func shorten(text string) string {
+	if len(text) <= maxEventText {
+		return strings.Clone(text)
+	}
+	const ellipsis = "…"
+	start := text[:maxEventText-len(ellipsis)]
+	return strings.ToValidUTF8(start, "") + ellipsis // the cut may have split a character
+}
 
 // addEvent records an event, which must not be modified afterwards.
 func (h *History) addEvent(key string, e *wire.Event) {

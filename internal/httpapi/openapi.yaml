@@ -765,7 +765,7 @@ components:
     Event:
       type: object
       required: [time_ms, type]
-      description: Fields that do not apply are absent. Texts are cut after 128 bytes.
+      description: Fields that do not apply are absent. A text of more than 128 bytes is cut, and ends in "…".
       properties:
         time_ms: {type: integer, format: int64, description: "Unix time."}
         type: {type: string, description: "expired, released (by force), created, resized, group_changed, paused (also for a resume), deleted, or restored (from a backup; only the latest)."}
