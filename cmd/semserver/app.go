@@ -178,7 +178,7 @@ func (a *app) serveClients(registry prometheus.Registerer, cfg server.Config) er
 	cfg.Observer = a.observers
 	a.server = server.New(a.backend, cfg)
 	a.wg.Go(a.server.WatchUsers)
-	a.api.Attach(a.server.Sessions(), a.server)
+	a.api.Attach(a.server.Sessions(), a.server, a.clientPort())
 	a.started.Store(true)
 
 	for _, l := range a.clientListeners() {
@@ -189,6 +189,16 @@ func (a *app) serveClients(registry prometheus.Registerer, cfg server.Config) er
 		}
 	}
 	return nil
+}
+
+// clientPort describes the first listener for clients that is enabled.
+func (a *app) clientPort() httpapi.ClientPort {
+	for _, l := range a.clientListeners() {
+		if l.addr != "" {
+			return httpapi.ClientPort{Address: l.String(), TLS: l == a.tlsListener()}
+		}
+	}
+	return httpapi.ClientPort{}
 }
 
 // tlsListener returns the listener for TLS clients: --tls-listen, or --listen if there is a certificate but no

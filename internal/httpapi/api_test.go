@@ -131,7 +131,7 @@ func newUnconnectedFixture(t *testing.T, acl string, options ...func(*Config)) *
 
 	s := New(apiConfig)
 	f.commands = server.New(f, cfg)
-	s.Attach(f.commands.Sessions(), f.commands)
+	s.Attach(f.commands.Sessions(), f.commands, ClientPort{})
 	f.api = s
 	return f
 }

@@ -1,5 +1,11 @@
 package httpapi
 
+// ClientPort says where the server speaks the Redis protocol.
+type ClientPort struct {
+	Address string `json:"client_address"` // host:port as bound, or the path of a Unix socket
+	TLS     bool   `json:"client_tls"`
+}
+
 type identity struct {
 	User        string   `json:"user"`
 	Mode        string   `json:"mode"`
@@ -7,6 +13,7 @@ type identity struct {
 	Permissions []string `json:"permissions"`
 	GrafanaURL  string   `json:"grafana_url,omitempty"`
 	MaxLeaseMS  int64    `json:"max_lease_ms"`
+	ClientPort
 }
 
 func (s *Server) whoAmI(r *request) response {
@@ -21,6 +28,7 @@ func (s *Server) whoAmI(r *request) response {
 		Permissions: r.permissions(r.query.Get("semaphore")),
 		GrafanaURL:  s.cfg.GrafanaURL,
 		MaxLeaseMS:  s.cfg.MaxLease.Milliseconds(),
+		ClientPort:  s.attached.Load().clientPort,
 	})
 }
 

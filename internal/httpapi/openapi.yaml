@@ -20,7 +20,7 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [user, mode, anonymous, permissions, max_lease_ms]
+                required: [user, mode, anonymous, permissions, max_lease_ms, client_address, client_tls]
                 properties:
                   user: {type: string}
                   mode: {type: string, description: "cluster or redis."}
@@ -28,6 +28,8 @@ paths:
                   permissions: {type: array, items: {type: string}, description: "Allowed SEM commands, such as sem.release, sem.delete|force and sem.node|list."}
                   grafana_url: {type: string, description: "The server's --grafana-url, if it has one. Add the query parameter var-semaphore to select a semaphore."}
                   max_lease_ms: {type: integer, format: int64, description: "The server's --max-lease."}
+                  client_address: {type: string, description: "Where this server listens for the Redis protocol: host:port, or the path of a Unix socket. The host can be 0.0.0.0 or [::]."}
+                  client_tls: {type: boolean, description: "client_address needs TLS."}
         default: {$ref: "#/components/responses/Error"}
   /v1/health:
     get:
