@@ -302,7 +302,7 @@ browserTest("the history is there at the first visit, and outlives its semaphore
 
   await server.call("DELETE", "/v1/semaphores/db?force=true");
   await page.reload();
-  await page.getByText("This semaphore does not exist").waitFor();
+  await page.getByText("The semaphore “db” does not exist").waitFor();
   await says(section(page, "Recent events"), /Deleted/);
 });
 

@@ -6,7 +6,11 @@ import { chromium } from "playwright-core";
 import { eventually, PASSWORD } from "./servers.js";
 
 const executablePath = process.env.CHROMIUM ?? execSync("command -v chromium").toString().trim();
-const browser = await chromium.launch({ executablePath, args: ["--disable-gpu"] });
+const browser = await chromium.launch({
+  executablePath,
+  args: ["--disable-gpu"],
+  ignoreDefaultArgs: ["--disable-back-forward-cache"], // users have that cache
+});
 after(() => browser.close());
 
 /**

@@ -84,7 +84,7 @@ browserTest("deleting held permits needs explicit consent", async (t, open) => {
   await confirm(page, "Delete");
   await page.getByText("No semaphores yet").waitFor();
   await page.goBack();
-  await page.getByText("This semaphore does not exist").waitFor();
+  await page.getByText("The semaphore “db” does not exist").waitFor();
 });
 
 browserTest("the keyboard can resize a semaphore and cancel a release", async (t, open) => {

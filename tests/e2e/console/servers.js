@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
+import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -22,6 +22,7 @@ const USERS = `user admin on >${PASSWORD} ~* +@all
 user viewer on >${PASSWORD} ~* +@connection +@read
 user nogroups on >${PASSWORD} ~* +@connection +@read -sem.groups
 user nowaiters on >${PASSWORD} ~* +@all -sem.waiters
+user outsider on >${PASSWORD} ~team-* +@all -sem.node
 user team on >${PASSWORD} %R~* ~team-* +@all -@dangerous
 `;
 
@@ -74,7 +75,8 @@ function launch(t, cwd, command, args) {
 export async function startServer(t, { auth = false, flags = [] } = {}) {
   const dir = mkdtempSync(join(root, "node-"));
   const http = await freeAddress();
-  const args = ["--listen", await freeAddress(), "--http", http, ...FLAGS, ...flags];
+  const address = await freeAddress();
+  const args = ["--listen", address, "--http", http, ...FLAGS, ...flags];
   const headers = { "Content-Type": "application/json" };
   if (auth) {
     writeFileSync(join(dir, "users.acl"), USERS, { mode: 0o600 });
@@ -84,6 +86,7 @@ export async function startServer(t, { auth = false, flags = [] } = {}) {
   const path = (key) => `/v1/semaphores/${encodeURIComponent(key)}`;
   const server = {
     url: `http://${http}`,
+    address,
     async start() {
       server.kill = launch(t, dir, BINARY, args);
       await eventually(async () => assert.ok((await fetch(`${server.url}/readyz`)).ok));
@@ -125,6 +128,38 @@ export async function startCluster(t, options) {
   const common = ["--bootstrap-expect", "3", "--join", peers.join(","), "--cluster-secret-file", secret];
   const flags = (peer, i) => ["--node-id", `node-${i}`, "--peer-listen", peer, ...common];
   return Promise.all(peers.map((peer, i) => startServer(t, { ...options, flags: flags(peer, i) })));
+}
+
+/** Sends an inline command to Redis, and returns the raw reply. */
+async function askRedis(port, command) {
+  const socket = connect(port, HOST).end(`${command}\r\n`);
+  return Buffer.concat(await socket.toArray()).toString();
+}
+
+/** Starts a server on a master with a replica and a Sentinel. The Sentinel replaces the master only on request. */
+export async function startWithSentinel(t) {
+  const [master, replica, sentinel] = [await freePort(), await freePort(), await freePort()];
+  function startRedis(port, ...args) {
+    const dir = mkdtempSync(join(root, "redis-"));
+    writeFileSync(join(dir, "redis.conf"), `bind ${HOST}\nbind-source-addr ${HOST}\nprotected-mode no\nport ${port}\n`);
+    return launch(t, dir, "redis-server", ["redis.conf", ...args]);
+  }
+  const expect = (port, command, pattern) =>
+    eventually(async () => assert.match(await askRedis(port, command), pattern));
+
+  const killMaster = startRedis(master, "--repl-diskless-sync-delay", "0");
+  startRedis(replica, "--replicaof", HOST, master);
+  startRedis(sentinel, "--sentinel");
+  await expect(master, "INFO replication", /state=online/);
+
+  // After a stall of 2 seconds, a Sentinel would distrust its clock and do nothing for 30.
+  await expect(sentinel, "SENTINEL DEBUG tilt-trigger 3600000", /OK/);
+  await expect(sentinel, `SENTINEL MONITOR main ${HOST} ${master} 1`, /OK/);
+  await expect(sentinel, "SENTINEL SET main down-after-milliseconds 3600000", /OK/);
+  await expect(sentinel, "INFO sentinel", /slaves=1/);
+
+  const server = await startServer(t, { flags: ["--redis", `redis-sentinel://${HOST}:${sentinel}/main`] });
+  return Object.assign(server, { killMaster, failOver: () => expect(sentinel, "SENTINEL FAILOVER main", /OK/) });
 }
 
 export async function startRedisMode(t) {

@@ -1,5 +1,6 @@
 // The client of the JSON API. URLs are relative, so the console also works under a reverse proxy's path prefix.
 import { t } from "./i18n.js";
+import { contains, encodedPattern } from "./search.js";
 import { InputError } from "./settings.js";
 
 const CREDENTIALS = "semserver.credentials";
@@ -45,8 +46,9 @@ async function errorIn(response) {
 
 /** Reads through the server's cache, unless the cache may predate the user's own change. */
 function read(path, query) {
+  const separator = path.includes("?") ? "&" : "?";
   const cached = Date.now() - lastChange > SERVER_CACHE_MS;
-  return request("GET", `${path}?${new URLSearchParams({ ...query, cached })}`);
+  return request("GET", path + separator + new URLSearchParams({ ...query, cached }));
 }
 
 /** One try to save a dialog. It may read first, and then sends a change. */
@@ -116,13 +118,14 @@ export async function listSemaphores() {
  */
 export async function search(path, listings, text) {
   const result = { incomplete: {}, time: Date.now() };
-  const match = `*${[...text].map(globFor).join("")}*`;
+  const match = encodedPattern(text);
+  const matches = ({ holder, label, group }) => [holder, label, group].some((name) => contains(name, text));
   for (const listing of listings) {
     const rows = [];
     let cursor;
     for (let i = 0; i < MAX_PAGES; i++) {
-      const page = await read(`${path}/${listing}`, { match, count: MAX_ROWS, ...(cursor && { cursor }) });
-      rows.push(...page[listing]);
+      const page = await read(`${path}/${listing}?match=${match}`, { count: MAX_ROWS, ...(cursor && { cursor }) });
+      rows.push(...page[listing].filter(matches));
       cursor = page.next_cursor;
       if (!cursor || rows.length >= MAX_ROWS) break;
     }
@@ -130,12 +133,6 @@ export async function search(path, listings, text) {
     result.incomplete[listing] = Boolean(cursor);
   }
   return result;
-}
-
-/** Returns a pattern that matches one character. Patterns match bytes, so only ASCII letters can have either case. */
-function globFor(character) {
-  if (/[a-z]/i.test(character)) return `[${character.toLowerCase()}${character.toUpperCase()}]`;
-  return character.replace(/[*?[\]\\]/, "\\$&");
 }
 
 export const searchGroup = (path, group) => read(`${path}/groups`, { group });

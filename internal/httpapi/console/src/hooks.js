@@ -57,6 +57,16 @@ export function useSettled(value) {
   return settled;
 }
 
+/** Like useState, but Back, Forward and a reload restore the value. Without a key, they do not. */
+export function useRemembered(key, initial) {
+  const [value, setValue] = useState(history.state?.[key] ?? initial);
+  function remember(next) {
+    setValue(next);
+    if (key) history.replaceState({ ...history.state, [key]: next }, "");
+  }
+  return [value, remember];
+}
+
 /** Listens to an event while the component is mounted. */
 export function useEvent(target, type, listener) {
   useLayoutEffect(() => {

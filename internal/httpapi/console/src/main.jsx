@@ -17,6 +17,10 @@ import "./styles/table.css";
 function App() {
   const [session, setSession] = useState(); // undefined while connecting, null while signed out
   useEvent(api.events, "unauthorized", () => setSession(null));
+
+  // Back can restore a page as it was left, also after its user has signed out on a later page.
+  useEvent(window, "pagehide", () => setSession(undefined));
+
   if (session) return <Console session={session} onSignIn={() => setSession(null)} />;
   return <Page>{session === null ? <SignIn onSession={setSession} /> : <Connect onSession={setSession} />}</Page>;
 }
@@ -75,9 +79,15 @@ function View({ route, session, open }) {
   if (error) return <Banner>{t.crashed(error.message)}</Banner>;
 
   if (route === "#/nodes") return <Nodes />;
-  if (/^#\/semaphores\/[^/\\?#]+$/.test(route))
-    return <Semaphore path={route.replace("#", "/v1")} session={session} open={open} />;
-  return <Semaphores session={session} open={open} />;
+  const [, name] = route.match(/^#\/semaphores\/(.+)$/) ?? [];
+  if (!name) return <Semaphores session={session} open={open} />;
+
+  // A browser would resolve these names as parts of the path.
+  if (/^(\.|%2e){1,2}$/i.test(name)) return <Banner>{t.invalidName}</Banner>;
+
+  // People and alert templates write links without encoding the name.
+  const encoded = name.replace(/[/\\?#]|%(?![0-9a-f]{2})/gi, encodeURIComponent);
+  return <Semaphore path={`/v1/semaphores/${encoded}`} session={session} open={open} />;
 }
 
 function Navigation({ session: { user, anonymous }, route, health, mayListNodes, onSignIn }) {

@@ -1,4 +1,4 @@
-import { useState } from "preact/hooks";
+import { useRemembered } from "../hooks.js";
 import { formatNumber, t } from "../i18n.js";
 
 /** Returns a comparison that puts the row with the largest value first. */
@@ -8,12 +8,12 @@ export const largest = (value) => (a, b) => value(b) - value(a);
  * A paged table. A column is { label, cell, kind, compare, order }: cell renders a row, and kind is a class from
  * table.css. A column with compare is sortable, largest first unless order is "ascending". Falsy columns are omitted.
  * The field rowKey identifies a row, which keeps its focus and selection across updates. sortedBy is the label of
- * the column that sorts at first. Without it, the rows keep their order.
+ * the column that sorts at first. Without it, the rows keep their order. With rememberAs, Back restores the order and
+ * the page.
  */
-export function Table({ columns, rows, rowKey, truncated, sortedBy, pageSize = 10 }) {
+export function Table({ columns, rows, rowKey, truncated, sortedBy, pageSize = 10, rememberAs }) {
   columns = columns.filter(Boolean);
-  const [sortLabel, setSortLabel] = useState(sortedBy);
-  const [requestedPage, setPage] = useState(0);
+  const [{ sortLabel, requestedPage }, setView] = useRemembered(rememberAs, { sortLabel: sortedBy, requestedPage: 0 });
   const sortColumn = columns.find((column) => column.compare && column.label === sortLabel);
   const sorted = sortColumn ? rows.toSorted(sortColumn.compare) : rows;
   const lastPage = Math.ceil(rows.length / pageSize) - 1;
@@ -21,10 +21,8 @@ export function Table({ columns, rows, rowKey, truncated, sortedBy, pageSize = 1
   const start = page * pageSize;
   const visible = sorted.slice(start, start + pageSize);
 
-  function sortBy(column) {
-    setSortLabel(column.label);
-    setPage(0);
-  }
+  const sortBy = (column) => setView({ sortLabel: column.label, requestedPage: 0 });
+  const setPage = (requestedPage) => setView({ sortLabel, requestedPage });
 
   return (
     <>

@@ -80,9 +80,15 @@ export function Usage({ used, capacity, limit = formatNumber(capacity) }) {
   );
 }
 
-export function Search({ label, onSearch }) {
+export function Search({ label, text, onSearch }) {
   return (
-    <input type="search" placeholder={label} aria-label={label} onInput={(event) => onSearch(event.target.value)} />
+    <input
+      type="search"
+      placeholder={label}
+      aria-label={label}
+      value={text}
+      onInput={(event) => onSearch(event.target.value)}
+    />
   );
 }
 
@@ -104,7 +110,8 @@ export function Clock({ since, until }) {
 /** Explains why a poll has no current data. It renders nothing while all is well. */
 export function PollStatus({ poll: { data, error, stale } }) {
   if (!stale) return !data && <Empty>{t.loading}</Empty>;
-  if (error?.status < 500) return <Banner>{error.message}</Banner>;
+  if (error?.code === "NOPERM") return <Banner>{t.forbidden}</Banner>;
+  if (error?.status < 500) return <Banner>{t.serverSays(error.message)}</Banner>;
   return (
     <Banner tone="warning">
       <strong>{data ? t.stale(formatTime(data.time)) : t.noData}</strong>{" "}

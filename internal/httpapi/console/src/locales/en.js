@@ -21,6 +21,7 @@ export default {
   noData: "No data.",
   retrying: "Retrying…",
   unreachable: "The server is not responding.",
+  forbidden: "Your user does not have the permission to see this.",
   serverSays: (message) => `The server says: ${message}.`,
   previous: "Previous",
   next: "Next",
@@ -163,7 +164,9 @@ export default {
   },
 
   // One semaphore
-  notFound: "This semaphore does not exist",
+  mayNotSee: (name) => `You may not see the semaphore ${quote(name)}`,
+  mayNotSeeHint: "Sign in as another user, or ask an administrator for access.",
+  notFound: (name) => `The semaphore ${quote(name)} does not exist`,
   notFoundHint: "It may have been deleted, or removed after being idle.",
   back: "View all semaphores",
   details: "Details",

@@ -17,6 +17,7 @@ export default {
   noData: "暂无数据。",
   retrying: "正在重试…",
   unreachable: "服务器无响应。",
+  forbidden: "当前用户没有查看此内容的权限。",
   serverSays: (message) => `服务器返回：${message}。`,
   previous: "上一页",
   next: "下一页",
@@ -157,7 +158,9 @@ export default {
   },
 
   // One semaphore
-  notFound: "该信号量不存在",
+  mayNotSee: (name) => `无权查看信号量${quote(name)}`,
+  mayNotSeeHint: "请使用其他用户登录，或向管理员申请权限。",
+  notFound: (name) => `信号量${quote(name)}不存在`,
   notFoundHint: "它可能已被删除，或因长时间空闲而被回收。",
   back: "查看全部信号量",
   details: "详情",

@@ -14,6 +14,7 @@ export function Semaphore({ path, session, open }) {
   const poll = usePoll(() => api.overview(path));
   const history = useHistory(path);
   const deleted = poll.error?.code === "NOSEM";
+  if (poll.error?.code === "NOPERM") return <Absent title={t.mayNotSee(nameIn(path))} hint={t.mayNotSeeHint} />;
 
   // The history is still there when the semaphore is gone, or cannot be read.
   const onlyHistory = deleted || (poll.stale && !poll.data);
@@ -21,7 +22,7 @@ export function Semaphore({ path, session, open }) {
   return (
     <>
       {deleted ? (
-        <NotFound />
+        <Absent title={t.notFound(nameIn(path))} hint={t.notFoundHint} />
       ) : (
         <Polled poll={poll}>
           {(overview) => <Overview overview={overview} history={history} session={session} open={open} />}
@@ -42,12 +43,12 @@ export function Semaphore({ path, session, open }) {
 const nameIn = (path) =>
   new URLSearchParams(`name=${path.split("/").at(-1).replace(/[+&]/g, encodeURIComponent)}`).get("name");
 
-function NotFound() {
+function Absent({ title, hint }) {
   return (
     <div class="card">
       <Empty>
-        <Heading title={t.notFound} />
-        {t.notFoundHint}
+        <Heading title={title} />
+        {hint}
         <a href="#/">{t.back}</a>
       </Empty>
     </div>

@@ -1,10 +1,10 @@
-import { useState } from "preact/hooks";
 import * as api from "../api.js";
 import { Banner, Empty, Heading, Name, Polled, Search, Stat, Usage } from "../components/basics.jsx";
 import { Status } from "../components/Status.jsx";
 import { largest, Table } from "../components/Table.jsx";
-import { POLL_INTERVAL_MS, usePoll } from "../hooks.js";
+import { POLL_INTERVAL_MS, usePoll, useRemembered } from "../hooks.js";
 import { formatDuration, formatNumber, language, NONE, t } from "../i18n.js";
+import { contains } from "../search.js";
 import * as actions from "./actions.jsx";
 
 const collator = new Intl.Collator(language, { numeric: true });
@@ -53,35 +53,49 @@ const intervalAfter = ({ semaphores }) => POLL_INTERVAL_MS * Math.max(1, semapho
 
 export function Semaphores({ session, open }) {
   const poll = usePoll(api.listSemaphores, intervalAfter);
-  const [filter, setFilter] = useState("");
+  const [filter, setFilter] = useRemembered("filter", "");
   const create = actions.create(session.mode);
   return (
     <>
       <Heading title={t.semaphores}>
         <div class="row end">
-          <Search label={t.filter} onSearch={setFilter} />
+          <Search label={t.filter} text={filter} onSearch={setFilter} />
           {session.permissions.includes(create.permission) && (
             <button onClick={() => open(create)}>{t.newSemaphore}</button>
           )}
         </div>
       </Heading>
-      <Polled poll={poll}>{(list) => <List {...list} filter={filter.trim().toLowerCase()} />}</Polled>
+      <Polled poll={poll}>{(list) => <List {...list} filter={filter.trim()} session={session} />}</Polled>
     </>
   );
 }
 
-function List({ semaphores, truncated, filter }) {
+const shellWord = (text) => (/^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+
+/** Returns a command that runs a job on this server. */
+function firstJob({ client_address = "", client_tls, user }) {
+  // If the server listens on all interfaces, the name by which the browser has reached it is the best guess.
+  const address = client_address.replace(/^(0\.0\.0\.0|\[::\])(?=:)/, location.hostname);
+  const flags = [
+    address && `--addr ${shellWord(address)}`,
+    client_tls && "--tls",
+    user !== "default" && `--user ${shellWord(user)}`,
+  ];
+  return `semctl run ${flags.filter(Boolean).join(" ")} --sem demo --capacity 2 -- sleep 20`;
+}
+
+function List({ semaphores, truncated, filter, session }) {
   if (semaphores.length === 0) {
     return (
       <div class="card">
         <Empty title={t.noSemaphores}>
           {t.noSemaphoresHint}
-          <code>semctl run --sem demo --capacity 2 -- sleep 20</code>
+          <code>{firstJob(session)}</code>
         </Empty>
       </div>
     );
   }
-  const rows = semaphores.filter((s) => s.name.toLowerCase().includes(filter)).sort(byName);
+  const rows = semaphores.filter((s) => contains(s.name, filter)).sort(byName);
   const queued = rows.filter((s) => s.waiters > 0);
   const longestWait = Math.max(0, ...queued.map((s) => s.oldest_wait_ms));
   const knowsLongestWait = queued.length > 0 && queued.every((s) => s.oldest_wait_ms >= 0);
@@ -103,7 +117,14 @@ function List({ semaphores, truncated, filter }) {
       </dl>
       <div class="card">
         {rows.length ? (
-          <Table columns={COLUMNS} rows={rows} rowKey="path" sortedBy={t.longestWait} pageSize={50} />
+          <Table
+            rememberAs="semaphores"
+            columns={COLUMNS}
+            rows={rows}
+            rowKey="path"
+            sortedBy={t.longestWait}
+            pageSize={50}
+          />
         ) : (
           <Empty>{t.noMatch}</Empty>
         )}

@@ -1,11 +1,11 @@
 // The tables of one semaphore. Durations in their rows are relative to `time`. `button` renders the button of an action.
-import { useState } from "preact/hooks";
 import * as api from "../api.js";
 import { Badge, Card, Clock, Empty, Name, Polled, Search, Usage } from "../components/basics.jsx";
 import { largest, Table } from "../components/Table.jsx";
-import { usePoll, useSettled } from "../hooks.js";
+import { usePoll, useRemembered, useSettled } from "../hooks.js";
 import { formatDuration, formatNumber, NONE, t } from "../i18n.js";
 import { clientName, groupName, groupReason, lockout, looksStuck } from "../reasons.js";
+import { contains } from "../search.js";
 import { bucketWithBurst, durationText } from "../settings.js";
 import * as actions from "./actions.jsx";
 
@@ -26,14 +26,14 @@ const CLIENT = {
     </>
   ),
 };
-const GROUP = { label: t.group, kind: "word", cell: (row) => <Name text={groupName(row)} /> };
+const GROUP = { label: t.group, kind: "wide text", cell: (row) => <Name text={groupName(row)} /> };
 const PERMITS = { label: t.permits, kind: "number short", cell: (row) => formatNumber(row.permits) };
 const COST = { label: t.cost, kind: "number short", cell: (row) => formatNumber(row.cost) };
 
 /** Shows the holders, the queue and, if listGroups is set, the groups. A search shows only the matching rows. */
 export function Clients(props) {
   const { holders, waiters, groups = [], semaphore, listGroups } = props;
-  const [typed, setTyped] = useState("");
+  const [typed, setTyped] = useRemembered("search", "");
   const text = useSettled(typed.trim());
   if (!holders && !waiters && !listGroups) return null;
 
@@ -48,7 +48,7 @@ export function Clients(props) {
     <>
       <div class="toolbar row">
         <h2>{listGroups ? t.groupsAndClients : t.whoHasIt}</h2>
-        <Search label={t.search} onSearch={setTyped} />
+        <Search label={t.search} text={typed} onSearch={setTyped} />
       </div>
       <div class="stack">
         {!text && listGroups && <Groups {...props} />}
@@ -69,7 +69,7 @@ function Matches({ text, ...props }) {
 /** Shows the listed groups whose names contain `text`. It also asks the server for a group of exactly that name. */
 function MatchingGroups({ text, groups, ...props }) {
   const poll = usePoll(() => api.searchGroup(props.semaphore.path, text));
-  const similar = groups.filter(({ group }) => group !== text && group.toLowerCase().includes(text.toLowerCase()));
+  const similar = groups.filter(({ group }) => group !== text && contains(group, text));
   const search = { text, incomplete: props.semaphore.groups > groups.length };
   return (
     <Polled poll={poll}>
@@ -218,7 +218,7 @@ function Groups({ semaphore, groups, search, may, button }) {
     return <Usage used={in_use} capacity={semaphore.capacity} limit={t.noLimit} />;
   }
   const columns = [
-    { ...GROUP, kind: "name medium" },
+    { ...GROUP, kind: "name" },
     { label: t.usageOfLimit, kind: "bar", cell: usage },
     {
       label: t.waiters,
