@@ -134,7 +134,13 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 		return s.grantNow(sem, req, absent)
 	}
 	if req.Wait > 0 {
-		return s.wait(sem, req, arrival, absent)
+		inForce := sem.capacity()
+		reply := s.wait(sem, req, arrival, absent)
+		if reply.Err == nil && absent == nil {
+			wanted := min(inForce, sem.capacityFor(capacityOf(req)))
+			s.reportCapacity(semaphore.ChangeCapacityAwaited, sem, inForce, wanted, req.Holder, req.Label)
+		}
+		return reply
 	}
 
 	s.mutable(sem).counters.refused++

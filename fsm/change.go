@@ -24,6 +24,21 @@ func (s *State) reportSetup(change semaphore.Change) {
 	}
 }
 
+// reportCapacity reports the effect of a client's CAPACITY, if there is one. holder and label are empty if the cause is
+// the end of a grant.
+func (s *State) reportCapacity(kind semaphore.ChangeKind, sem *semState, before, after int64, holder, label string) {
+	if before == after {
+		return
+	}
+	s.report(semaphore.Change{
+		Kind:   kind,
+		Key:    sem.rec.name,
+		Before: semaphore.Setup{Capacity: semaphore.SomeInt(before)},
+		After:  semaphore.Setup{Capacity: semaphore.SomeInt(after)},
+		Grant:  semaphore.Expiry{Holder: strings.Clone(holder), Label: strings.Clone(label)},
+	})
+}
+
 func (sem *semState) setup() semaphore.Setup {
 	return semaphore.Setup{Capacity: semaphore.SomeInt(sem.capacity()), Settings: sem.rec.settings.Value()}
 }

@@ -50,6 +50,35 @@ func TestOnlyRequestsThatChangeSomethingAreReported(t *testing.T) {
 	}
 }
 
+func TestEffectsOfAClientsCapacityAreReported(t *testing.T) {
+	with := func(holder string, capacity int64) semaphore.Acquire {
+		return semaphore.Acquire{Key: "k", Holder: holder, Label: "job", Permits: 1, Wait: time.Hour, Create: true, Capacity: capacity}
+	}
+	reissue := with("low", 2)
+	reissue.NewToken = true
+	result := mustApply(t, rewind(New()), entryOf(0,
+		with("a", 4), with("low", 2), reissue, with("b", 4), release("low"), with("lowest", 1),
+	), nil)
+
+	change := func(kind semaphore.ChangeKind, before, after int64, holder semaphore.Expiry) semaphore.Change {
+		return semaphore.Change{
+			Kind:   kind,
+			Key:    "k",
+			Before: semaphore.Setup{Capacity: semaphore.SomeInt(before)},
+			After:  semaphore.Setup{Capacity: semaphore.SomeInt(after)},
+			Grant:  holder,
+		}
+	}
+	want := []semaphore.Change{
+		change(semaphore.ChangeCapacity, 4, 2, semaphore.Expiry{Holder: "low", Label: "job"}),
+		change(semaphore.ChangeCapacity, 2, 4, semaphore.Expiry{}),
+		change(semaphore.ChangeCapacityAwaited, 4, 1, semaphore.Expiry{Holder: "lowest", Label: "job"}),
+	}
+	if !slices.Equal(result.Changes, want) {
+		t.Errorf("got %+v\nwant %+v", result.Changes, want)
+	}
+}
+
 func TestPeekChangesNothing(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, time.Second, 0), acquire("b", 1, time.Second, time.Hour))

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/btree"
+
+	"github.com/semserver/semserver/semaphore"
 )
 
 // deadlineKind says what happens at a deadline. Ties are processed in the order of the constants, so permits
@@ -186,12 +188,17 @@ func (s *State) endGrant(sem *semState, g *grant) {
 		return
 	}
 
-	s.removeGrant(sem, g)
+	s.retireGrant(sem, g)
 	rec := s.mutable(sem)
 	rec.counters.expirations++
 	rec.counters.heldTotal += g.end.sub(g.granted)
 	s.stats.Expired++
-	s.expired = append(s.expired, s.describeExpiry(sem, g))
+
+	expiry := s.describeExpiry(sem, g)
+	if rec.isPastMaxHold(g, g.end) {
+		expiry.Reason = semaphore.LeaseMaxHold
+	}
+	s.expired = append(s.expired, expiry)
 
 	quarantine := micros(rec.settings.Value().Quarantine.Value)
 	if quarantine == 0 {

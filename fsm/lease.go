@@ -99,7 +99,8 @@ func notRenewed(reason semaphore.LeaseReason) semaphore.Reply {
 	return semaphore.Reply{Value: semaphore.Number(0), LeaseReason: reason}
 }
 
-// isPastMaxHold reports whether a grant is too old for another lease. That happens only after MAXHOLD was lowered.
+// isPastMaxHold reports whether a grant is too old for another lease. For a live grant, that happens only after MAXHOLD
+// was lowered.
 func (r *record) isPastMaxHold(g *grant, now Time) bool { return r.holdEnd(g.granted) <= now }
 
 // expireNow ends a lease early, and passes its permits on.

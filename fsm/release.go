@@ -20,7 +20,7 @@ func (s *State) release(req *semaphore.Release) semaphore.Reply {
 	if req.Cost.Set {
 		s.settle(sem, g, req.Cost.Value)
 	}
-	s.removeGrant(sem, g)
+	s.retireGrant(sem, g)
 	s.free(sem, g.group(), g.slots())
 
 	rec := s.mutable(sem)

@@ -17,7 +17,7 @@ type Result struct {
 	Events       []Event            // the waits that ended, for the same processes as Batches
 	Dropped      []*DroppedQueue    // more waits that ended, of all processes
 	Expired      []semaphore.Expiry // the leases that ended while they were held
-	Changes      []semaphore.Change // what operators have done, through any process
+	Changes      []semaphore.Change // what operators and the clients' capacities have done, through any process
 	ShortIdle    bool               // a new semaphore got semaphore.CrowdedIdle instead of Limits.DefaultIdle
 	Wall         int64              // the leader's wall clock, in Unix microseconds
 }

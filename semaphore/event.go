@@ -24,7 +24,8 @@ type Expiry struct {
 	Held    time.Duration // from the grant to the end of the lease
 	Label   string
 	Group   string
-	Deleted bool // a Delete with Force ended the lease early; one Delete reports at most MaxCount leases
+	Reason  LeaseReason // LeaseMaxHold if the grant has expired at MAXHOLD or later, and otherwise LeaseNone
+	Deleted bool        // a Delete with Force ended the lease early; one Delete reports at most MaxCount leases
 }
 
 // Released identifies the grant that a Release ended.
@@ -45,21 +46,29 @@ const (
 	ChangeDeleted                    // by a Delete
 	ChangeReleased                   // by a Release with Force
 	ChangeRestored                   // a backup has replaced all semaphores; no other field is set
+	// ChangeCapacity is a change of a capacity that the clients set. It names the holder whose Acquire.Capacity has caused
+	// it, and none if the grants with the lowest one have ended.
+	ChangeCapacity
+	// ChangeCapacityAwaited means that an Acquire was queued with a lower Capacity than the one in force. Info reports
+	// that capacity as soon as the request is next.
+	ChangeCapacityAwaited
+	// ChangeRedisRestored means that Redis has lost data, and that this server has put the semaphore back.
+	ChangeRedisRestored
 )
 
-// Change describes the effect of an operator's request. A request that changes nothing has none.
+// Change describes the effect of an operator's request, or of a client's capacity. A request that changes nothing has none.
 type Change struct {
 	Kind ChangeKind
 	Key  string
-	User string // who sent the request
+	User string // who sent the request, if it was an operator's
 
 	Group    string // the group that was changed or paused
 	HasGroup bool   // Group is valid, even if it is ""
 
-	Before Setup         // with ChangeResized and ChangeGroup
+	Before Setup         // with ChangeResized and ChangeGroup; with the two kinds about a capacity, only its Capacity
 	After  Setup         // with those, and with ChangeCreated
 	Paused time.Duration // with ChangePaused: until the pause ends
-	Grant  Expiry        // with ChangeReleased: the grant that has ended
+	Grant  Expiry        // with ChangeReleased: the grant that has ended; with a capacity: only Holder and Label
 }
 
 // Setup is what an operator can set for a semaphore or for a group. What does not apply is unset.
