@@ -25,6 +25,8 @@ type Config struct {
 	ReconcileGrace time.Duration
 	// Expired is called for each lease that a call of this server finds expired. It must not block.
 	Expired func(semaphore.Expiry)
+	// Changed is called for each change that a call of this server makes. It must not block.
+	Changed func(semaphore.Change)
 
 	Logger  *slog.Logger // optional
 	Metrics *Metrics     // optional
@@ -50,6 +52,7 @@ func DefaultConfig(target Target) Config {
 		ReconcileEvery: 10 * time.Second,
 		ReconcileGrace: 3 * time.Second,
 		Expired:        func(semaphore.Expiry) {},
+		Changed:        func(semaphore.Change) {},
 	}
 }
 

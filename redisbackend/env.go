@@ -119,7 +119,8 @@ func (e *env) raiseTokenFloor(token int64) {
 	}
 }
 
-// report logs and counts what a call has found in Redis: leases that have ended, and the loss of a key.
+// report logs and counts what a call has found in Redis: leases that have ended, and the loss of a key. It also passes on
+// what the call has changed.
 func (e *env) report(name string, reply *script.Reply) {
 	const wayOut = "stop each holder that `semctl holders NAME` lists, and run `semctl release NAME HOLDER` without --token"
 	if reply.Recovery == semaphore.Persist {
@@ -136,5 +137,9 @@ func (e *env) report(name string, reply *script.Reply) {
 		}
 		lease.Key = name
 		e.Expired(lease)
+	}
+	for _, change := range reply.Changes {
+		change.Key = name
+		e.Changed(change)
 	}
 }

@@ -112,6 +112,9 @@ func (r *restorer) restore(ctx context.Context, name string) error {
 		return fmt.Errorf("restore %q: %w", name, err)
 	}
 	memory.noteRestored(name, damage)
+	if backup.State.Exists() {
+		r.env.Changed(semaphore.Change{Kind: semaphore.ChangeRedisRestored, Key: name})
+	}
 	return nil
 }
 

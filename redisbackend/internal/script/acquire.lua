@@ -203,7 +203,10 @@ local function grant_now(request, earlier, requested, limit)
   if Call.out_of_memory then
     return 'error', Errors.OUT_OF_MEMORY
   end
-  if not Capacity.prepare(limit) or not Repair.ensure_slots(request.permits) then
+  if limit ~= Sem.capacity then
+    unpack_requester(request) -- the report of the change has the label
+  end
+  if not Capacity.prepare(limit, request) or not Repair.ensure_slots(request.permits) then
     return 'deferred'
   end
 
@@ -302,6 +305,11 @@ local function wait(request, earlier)
   elseif Waiters.count() >= Call.caller.max_waiters then
     -- queue_error has counted only the queued waiters. Absent ones use memory too, so one makes room at the limit.
     Waiters.drop_oldest_absent()
+  end
+
+  local is_new = not earlier and not request.requeued
+  if is_new and waiter.capacity > 0 and waiter.capacity < Sem.capacity then
+    Capacity.report('capacity_awaited', waiter.capacity, waiter)
   end
 
   Servers.heartbeat()

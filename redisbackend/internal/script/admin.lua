@@ -11,6 +11,11 @@ local function may_create(request)
   return Sem.exists or Work.allows(Permits.fill_work(request.capacity))
 end
 
+-- setup returns the capacity and the settings, for the report of a change.
+local function setup()
+  return Sem.copy(Sem.SETTINGS, {capacity = Sem.capacity})
+end
+
 -- matches reports whether the semaphore has the capacity and the settings of a request.
 local function matches(request)
   for name, value in pairs(request.settings) do
@@ -66,9 +71,12 @@ function Admin.create(request)
     if message then
       return 'error', message
     end
+    Reply.add_change({kind = 'created', after = setup()})
   elseif not request.if_absent and not matches(request) then
     return 'create_conflict', {capacity = Sem.capacity, implicit = Sem.implicit == 1, settings = Sem.copy(Sem.SETTINGS, {})}
   end
+
+  local before = setup()
 
   -- With if_absent, the request may name another capacity than the clients'. No operator has chosen theirs then.
   if Sem.from_clients == 1 and request.capacity == Sem.capacity then
@@ -77,6 +85,7 @@ function Admin.create(request)
     review_queue()
   end
   make_explicit(request.settings)
+  Reply.add_change({kind = 'resized', before = before, after = setup()})
   Issuer.raise_tokens(request.min_token)
   return 'null'
 end
@@ -97,6 +106,7 @@ function Admin.resize(request)
     return 'deferred'
   end
 
+  local before = setup()
   if request.capacity then
     Capacity.set(capacity)
   end
@@ -106,6 +116,7 @@ function Admin.resize(request)
   if request.settings.idle_ms or request.settings.rate or request.settings.budget then
     Sem.last_used_at = Call.now -- or a new IDLE or a faster bucket could delete the semaphore at once
   end
+  Reply.add_change({kind = 'resized', before = before, after = setup()})
 
   -- The result shows the usage after the waiters have been served.
   review_queue()
@@ -121,9 +132,13 @@ function Admin.pause(request)
   end
 
   local previous_end_us = Sem.paused_until_us
+  local was_paused = Throttle.paused_ms() > 0
   Throttle.pause(request.duration_ms)
   if request.duration_ms == 0 or Sem.paused_until_us > previous_end_us then
     Lifecycle.revise()
+  end
+  if Sem.paused_until_us > previous_end_us or (was_paused and request.duration_ms == 0) then
+    Reply.add_change({kind = 'paused', paused_ms = Throttle.paused_ms()})
   end
   Sem.last_used_at = Call.now -- or ending a pause early could delete the semaphore at once
   return 'number', Throttle.paused_ms()
@@ -156,6 +171,7 @@ function Admin.delete(request)
   end
   report_deleted_grants()
   Lifecycle.delete()
+  Reply.add_change({kind = 'deleted'})
   return 'number', 1
 end
 
@@ -196,6 +212,7 @@ function Admin.reconcile(request)
     if message then
       return 'error', message
     end
+    Reply.add_change({kind = 'created', after = setup()})
   end
 
   -- During a recovery, a missing permit may belong to a raw client whose member was lost.

@@ -93,9 +93,21 @@ function Capacity.limit(requested)
   return Sem.capacity
 end
 
+-- report tells the server's history that Sem.capacity is about to change, or that a waiter wants it to. holder has the
+-- fields member and label, and is nil if the cause is the end of a grant.
+function Capacity.report(kind, capacity, holder)
+  Reply.add_change({
+    kind = kind,
+    before = {capacity = Sem.capacity},
+    after = {capacity = capacity},
+    grant = holder and {member = holder.member, label = holder.label},
+  })
+end
+
 -- prepare sets Sem.capacity to limit, a result of Capacity.limit, just before a grant. It returns false if the call's
--- work limit does not allow the change. If no grant follows, Capacity.settle undoes the change.
-function Capacity.prepare(limit)
+-- work limit does not allow the change. If no grant follows, Capacity.settle undoes the change. holder is as for
+-- Capacity.report.
+function Capacity.prepare(limit, holder)
   if limit == Sem.capacity then
     return true
   end
@@ -103,6 +115,7 @@ function Capacity.prepare(limit)
     Work.fall_behind()
     return false
   end
+  Capacity.report('capacity', limit, holder)
   change(limit)
   return true
 end

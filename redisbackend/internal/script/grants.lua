@@ -170,7 +170,8 @@ function Grants.expire(grant)
   if grant.origin ~= Record.QUARANTINED then
     Sem.expirations = Sem.expirations + 1
     Sem.held_ms_total = Sem.held_ms_total + math.max(0, grant.expires_at - grant.granted_at)
-    Reply.add_expiry(grant, false)
+    local reached_max_hold = Sem.max_hold_ms > 0 and grant.granted_at + Sem.max_hold_ms <= grant.expires_at
+    Reply.add_expiry(grant, false, reached_max_hold and 'max_hold' or nil)
   end
 
   -- The current QUARANTINE applies. The score may include another, because a resize does not visit the grants.

@@ -14,6 +14,9 @@ function Holding.release(request)
   if Permits.closed and grant.token == 0 then
     grant.permits = Grants.count_permits(grant.member) -- its record may be lost
   end
+  if request.force then
+    Reply.add_forced_release(grant)
+  end
   Grants.remove(grant)
   if request.cost then
     Throttle.settle(grant.cost, request.cost)

@@ -70,6 +70,8 @@ func TestAgreesWithClusterMode(t *testing.T) {
 			}
 			want = append(want, clusterClient.takeExpiries()...)
 			got = append(got, redisClient.takeExpiries()...)
+			want = append(want, clusterClient.takeChanges()...)
+			got = append(got, redisClient.takeChanges()...)
 			if !reflect.DeepEqual(got, want) {
 				t.Fatalf("seed %d: %v\ngot  %q\nwant %q", seed, history, got, want)
 			}
@@ -131,6 +133,7 @@ type modeClient struct {
 	tokens   map[string]int64 // of each holder's latest grant
 	tickets  map[int64]int64  // for each token, the first request that got it; that is the same in both modes
 	expiries []semaphore.Expiry
+	changes  []semaphore.Change
 }
 
 func newModeClient() *modeClient {
@@ -199,7 +202,7 @@ func (f *fixture) applyTo(state *fsm.State, batch []any) *Reply {
 			results = append(results, Result{Reply: event.Reply, Event: true, Ticket: event.Ticket.Number})
 		}
 	}
-	return &Reply{Results: results, Expired: out.Expired}
+	return &Reply{Results: results, Expired: out.Expired, Changes: out.Changes}
 }
 
 // describe formats results, followed by events. Tokens and revisions differ between the modes, so it shows the ticket
@@ -207,6 +210,7 @@ func (f *fixture) applyTo(state *fsm.State, batch []any) *Reply {
 func (c *modeClient) describe(reply *Reply, withSlots bool) []string {
 	c.learn(reply.Results)
 	c.expiries = append(c.expiries, reply.Expired...)
+	c.changes = append(c.changes, reply.Changes...)
 
 	var replies, events []string
 	for _, r := range reply.Results {
@@ -263,10 +267,27 @@ func (c *modeClient) describe(reply *Reply, withSlots bool) []string {
 func (c *modeClient) takeExpiries() []string {
 	var texts []string
 	for _, e := range c.expiries {
-		texts = append(texts, fmt.Sprint(e.Holder, c.tickets[e.Token], e.Permits, e.Held, e.Label, e.Deleted))
+		texts = append(texts, fmt.Sprint(e.Holder, c.tickets[e.Token], e.Permits, e.Held, e.Label, e.Reason, e.Deleted))
 	}
 	c.expiries = nil
 	slices.Sort(texts)
+	return texts
+}
+
+// takeChanges formats the changes since the last call. It leaves out the rises of the clients' capacity. Those follow
+// the end of a grant, and Redis mode ends all expired grants in one step.
+func (c *modeClient) takeChanges() []string {
+	var texts []string
+	for _, change := range c.changes {
+		grant := change.Grant
+		isLower := change.After.Capacity.Value < change.Before.Capacity.Value
+		if change.Kind == semaphore.ChangeCapacity && (!isLower || grant.Holder == "") {
+			continue
+		}
+		texts = append(texts, fmt.Sprint(change.Kind, change.Before, change.After, roundUp(change.Paused),
+			grant.Holder, grant.Label, grant.Permits, grant.Held))
+	}
+	c.changes = nil
 	return texts
 }
 

@@ -125,7 +125,7 @@ local function serve_first()
     Work.fall_behind()
     return false
   end
-  if not Capacity.prepare(limit) or not Repair.ensure_slots(waiter.permits) then
+  if not Capacity.prepare(limit, waiter) or not Repair.ensure_slots(waiter.permits) then
     return false
   end
 

@@ -48,6 +48,7 @@ type Reply struct {
 
 	Expired   []semaphore.Expiry // leases that expired in this call, without their Key
 	Reclaimed int64              // permits that they freed, unless a Reconcile has reported them
+	Changes   []semaphore.Change // what this call has changed, without their Key
 }
 
 // Result is the result of the next operation or, if Event is set, the end of a wait. In addition to the values of
@@ -130,6 +131,8 @@ func (d *decoder) pairs(r *Reply, ops []*Op) {
 		switch {
 		case note != nil:
 			d.readValue(note)
+		case string(kind) == "changed":
+			r.addChange(d.change(), ops)
 		case string(kind) == "event":
 			acquire := d.waiterOfEvent()
 			outcome := d.name()
@@ -442,6 +445,7 @@ func (d *decoder) expiry() semaphore.Expiry {
 		{"permits", &e.Permits},
 		{"held_ms", &e.Held},
 		{"label", &e.Label},
+		{"reason", func() { e.Reason = d.leaseReason() }},
 		{"deleted", &e.Deleted},
 	})
 	return e

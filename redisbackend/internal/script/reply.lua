@@ -61,17 +61,35 @@ function Reply.add_event(member, ticket, kind, value, second_value)
   Reply.add(kind, value, second_value)
 end
 
--- add_expiry reports, for the server's event log, a grant that has ended without a release.
-function Reply.add_expiry(grant, deleted)
+-- describe_end returns what reply.go decodes as a semaphore.Expiry.
+local function describe_end(grant)
   local ended_at = math.min(Call.now, grant.expires_at)
-  Reply.add('expired', {
+  return {
     member = grant.member,
     token = grant.token,
     permits = grant.permits,
     held_ms = math.max(0, ended_at - grant.granted_at),
     label = grant.label,
-    deleted = deleted,
-  })
+  }
+end
+
+-- add_expiry reports, for the server's event log, a grant that has ended without a release. reason is optional.
+function Reply.add_expiry(grant, deleted, reason)
+  local expiry = describe_end(grant)
+  expiry.deleted = deleted
+  expiry.reason = reason
+  Reply.add('expired', expiry)
+end
+
+-- add_change reports a change for the server's history. change has the fields of a semaphore.Change; see change.go. An
+-- operation must report its change before its result, because the server takes the user from the pending operation.
+function Reply.add_change(change)
+  Reply.add('changed', change)
+end
+
+-- add_forced_release reports a grant that a release with FORCE has ended.
+function Reply.add_forced_release(grant)
+  Reply.add_change({kind = 'released', grant = describe_end(grant)})
 end
 
 -- add_records appends the first count elements of a list in which each member of Keys.grants is followed by its record.
