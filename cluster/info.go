@@ -39,3 +39,10 @@ func (n *Node) Report() []InfoField {
 
 // UsedMemory returns the size of the state in bytes, as it counts toward Limits.MaxMemory.
 func (n *Node) UsedMemory() int64 { return n.stateMachine.view.Load().stats.Memory }
+
+// OutOfMemory reports whether the state is so close to Limits.MaxMemory that an acquire may not fit.
+func (n *Node) OutOfMemory() bool {
+	const largeAcquire = 8 << 10 // with long names, and a new semaphore
+	quota := n.cfg.Limits.MaxMemory
+	return quota > 0 && n.UsedMemory()+largeAcquire > quota
+}

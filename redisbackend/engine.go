@@ -138,6 +138,12 @@ func (e *Engine) Ready() error {
 	return nil
 }
 
+// OutOfMemory reports whether Redis is full. It is still ready then, because it renews and releases.
+func (e *Engine) OutOfMemory() bool { return e.client.OutOfMemory() }
+
+// Restoring reports whether requests are held up, because Redis may have lost data that the servers are putting back.
+func (e *Engine) Restoring() bool { return e.client.GateIsClosed() || !e.env.memory.isWhole() }
+
 // Field is a line of INFO.
 type Field struct{ Name, Value string }
 
