@@ -59,6 +59,7 @@ func (a *app) openRedis(registry prometheus.Registerer, serverConfig *server.Con
 	cfg := a.cfg.redis
 	cfg.Metrics = redisbackend.NewMetrics(registry)
 	cfg.Expired = a.observers.Expired
+	cfg.Changed = a.observers.history.Changed
 
 	engine, err := redisbackend.Open(cfg)
 	if err != nil {

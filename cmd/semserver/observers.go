@@ -31,7 +31,6 @@ func newObservers(cfg *config, registry prometheus.Registerer, ready func() erro
 // Replied implements session.Observer.
 func (o *observers) Replied(client semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
 	o.exporter.Replied(request, reply, waited)
-	o.history.Replied(client, request, reply)
 	o.Log.Replied(client, request, reply, waited)
 }
 

@@ -4,5 +4,5 @@
 // It adds nothing to an acquire: rates come from the differences between a semaphore's counters (samples.go).
 //
 // In cluster mode, each node samples its own copy of the state, and learns the events from the log that it applies. In
-// Redis mode, samples are ordinary requests, and most events are inferred from them (events.go).
+// Redis mode, samples are ordinary requests, and the events of other servers are inferred from them (infer.go).
 package history

@@ -27,22 +27,11 @@ func (h *History) Expired(expiry semaphore.Expiry) {
 	}
 }
 
-// Replied adds a forced release through this server, if the history must infer changes. The samples would not reveal
-// it. Replied ignores all other replies, and does not block.
-func (h *History) Replied(client semaphore.Client, request semaphore.Request, reply semaphore.Reply) {
-	if !h.infers {
-		return
+// Changed adds a change that this server has made, if the history must infer those of others. It does not block.
+func (h *History) Changed(change semaphore.Change) {
+	if h.infers {
+		h.rememberChange(time.Now(), &change)
 	}
-	r, isRelease := request.(semaphore.Release)
-	if !isRelease || !r.Force || reply.Value != semaphore.Number(1) {
-		return
-	}
-	h.rememberChange(time.Now(), &semaphore.Change{
-		Kind:  semaphore.ChangeReleased,
-		Key:   r.Key,
-		User:  client.User,
-		Grant: semaphore.Expiry{Holder: r.Holder, Token: reply.Released.Token, Label: reply.Released.Label},
-	})
 }
 
 // remembers reports whether the events of a semaphore belong in the history.
@@ -55,7 +44,15 @@ func (h *History) rememberExpiry(at time.Time, expiry semaphore.Expiry) {
 	}
 	e := &wire.Event{TimeMS: at.UnixMilli(), Type: wire.EventExpired}
 	describeGrant(e, expiry)
-	h.addEvent(expiry.Key, e)
+	if expiry.Reason != semaphore.LeaseNone {
+		e.LeaseReason = expiry.Reason.String()
+	}
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r := h.recordOf(expiry.Key)
+	r.add(e)
+	r.reportedExpirations++
 }
 
 func (h *History) rememberChange(at time.Time, change *semaphore.Change) {
@@ -66,6 +63,21 @@ func (h *History) rememberChange(at time.Time, change *semaphore.Change) {
 	if !h.remembers(change.Key) {
 		return
 	}
+	e := describeChange(at, change)
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r := h.recordOf(change.Key)
+	if h.infers {
+		r.noteOwnChange(at, change)
+	}
+	r.add(e)
+	if change.Kind == semaphore.ChangeDeleted {
+		h.stopSampling(r)
+	}
+}
+
+func describeChange(at time.Time, change *semaphore.Change) *wire.Event {
 	e := &wire.Event{TimeMS: at.UnixMilli(), User: shorten(change.User)}
 	if change.HasGroup {
 		e.Group = new(shorten(change.Group))
@@ -89,12 +101,18 @@ func (h *History) rememberChange(at time.Time, change *semaphore.Change) {
 	case semaphore.ChangeReleased:
 		e.Type = wire.EventReleased
 		describeGrant(e, change.Grant)
+	case semaphore.ChangeCapacity, semaphore.ChangeCapacityAwaited:
+		e.Type = wire.EventClientCapacity
+		e.Waiting = change.Kind == semaphore.ChangeCapacityAwaited
+		describeGrant(e, change.Grant)
+	case semaphore.ChangeRedisRestored:
+		e.Type = wire.EventRedisRestored
 	}
-	h.addEvent(change.Key, e)
+	return e
 }
 
 func describeGrant(e *wire.Event, grant semaphore.Expiry) {
-	e.EndedGrant = wire.EndedGrant{
+	e.EventHolder = wire.EventHolder{
 		Holder:  shorten(grant.Holder),
 		Label:   shorten(grant.Label),
 		Token:   grant.Token,
@@ -116,22 +134,7 @@ func shorten(text string) string {
 	return strings.ToValidUTF8(start, "") + ellipsis // the cut may have split a character
 }
 
-// addEvent records an event, which must not be modified afterwards.
-func (h *History) addEvent(key string, e *wire.Event) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-
-	r := h.recordOf(key)
-	r.add(e)
-	switch e.Type {
-	case wire.EventExpired:
-		r.reportedExpirations++
-	case wire.EventDeleted:
-		h.stopSampling(r)
-	}
-}
-
-// add appends an event. If there are too many of its type, it drops the oldest of them.
+// add appends an event, which must not be modified afterwards. If there are too many of its type, it drops the oldest.
 func (r *record) add(e *wire.Event) {
 	sameType := func(other *wire.Event) bool { return other.Type == e.Type }
 	count := 0
@@ -142,6 +145,10 @@ func (r *record) add(e *wire.Event) {
 	}
 	if count == maxEvents {
 		oldest := slices.IndexFunc(r.events, sameType)
+		if r.omitted == nil {
+			r.omitted = map[string]int64{}
+		}
+		r.omitted[e.Type] += max(1, r.events[oldest].Count)
 		r.events = slices.Delete(r.events, oldest, oldest+1)
 	}
 	r.events = append(r.events, e)
@@ -152,28 +159,4 @@ func (h *History) noteRestore(at time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.restoredAt = at
-}
-
-// inferEvents adds the events that explain the difference between the previous sample and a new one.
-func (r *record) inferEvents(info *semaphore.Info, readAt time.Time) {
-	timeMS := readAt.UnixMilli()
-
-	expirations := max(0, info.Counters.Expirations-r.info.Counters.Expirations)
-	reported := min(expirations, r.reportedExpirations)
-	r.reportedExpirations -= reported
-	if expirations > reported {
-		r.add(&wire.Event{TimeMS: timeMS, Type: wire.EventExpired, Count: expirations - reported})
-	}
-
-	before := semaphore.Setup{Capacity: semaphore.SomeInt(r.info.Capacity), Settings: r.info.Settings}
-	after := semaphore.Setup{Capacity: semaphore.SomeInt(info.Capacity), Settings: info.Settings}
-	if before != after {
-		r.add(&wire.Event{TimeMS: timeMS, Type: wire.EventResized, Changes: wire.NewSettingChanges(before, after)})
-	}
-
-	// A pause that runs out is no event. The factor allows for a read that took long.
-	resumed := info.Paused == 0 && r.info.Paused > 2*readAt.Sub(r.readAt)
-	if resumed || info.Paused > r.info.Paused {
-		r.add(&wire.Event{TimeMS: timeMS, Type: wire.EventPaused, PausedMS: new(wire.DelayMillis(info.Paused))})
-	}
 }

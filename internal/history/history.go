@@ -3,6 +3,7 @@ package history
 import (
 	"container/list"
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -30,7 +31,7 @@ type Config struct {
 	// Interval is the time between two samples; 0 switches the history off.
 	Interval time.Duration
 	// InferChanges must be set unless the backend calls History.Applied. The history then uses only what this server
-	// sees: its samples, History.Replied and History.Expired.
+	// sees: its samples, History.Changed and History.Expired.
 	InferChanges bool
 }
 
@@ -65,9 +66,10 @@ type History struct {
 // record is the history of one semaphore.
 type record struct {
 	key       string
-	unsampled *list.Element // its place in History.unsampled; nil while it is sampled
-	points    []point       // oldest first
-	events    []*wire.Event // oldest first; never modified
+	unsampled *list.Element    // its place in History.unsampled; nil while it is sampled
+	points    []point          // oldest first
+	events    []*wire.Event    // oldest first; never modified
+	omitted   map[string]int64 // how many events of each type were dropped; nil until one is
 
 	// The previous sample in full. info is nil if there is none, or if the semaphore was deleted since.
 	info   *semaphore.Info
@@ -75,6 +77,11 @@ type record struct {
 
 	// reportedExpirations counts the expirations that have an event, but are not yet in the counter of info.
 	reportedExpirations int64
+
+	// These fields are for inferred changes (infer.go). Invariant: explained is nil while info is.
+	explained         *explained
+	changedAt         time.Time // of the latest change by an operator through this server
+	capacityChangedAt time.Time // likewise by a client
 }
 
 // New returns an empty history of the semaphores that exporter selects. The configuration must pass [Config.Validate].
@@ -114,18 +121,19 @@ func (h *History) recordOf(key string) *record {
 // stopSampling records that a semaphore is deleted or no longer selected. The caller must hold h.mu.
 func (h *History) stopSampling(r *record) {
 	r.info = nil
+	r.explained = nil
 	if r.unsampled == nil {
 		r.unsampled = h.unsampled.PushBack(r)
 	}
 }
 
-// copyOf returns the samples and the events of a semaphore, and whether it is being sampled.
-func (h *History) copyOf(key string) (points []point, events []*wire.Event, sampled bool) {
+// copyOf returns the samples and the events of a semaphore, the numbers of dropped events, and whether it is being sampled.
+func (h *History) copyOf(key string) (points []point, events []*wire.Event, omitted map[string]int64, sampled bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r := h.records[key]
 	if r == nil {
-		return nil, nil, false
+		return nil, nil, nil, false
 	}
 
 	events = slices.Clone(r.events)
@@ -134,12 +142,12 @@ func (h *History) copyOf(key string) (points []point, events []*wire.Event, samp
 		place := sort.Search(len(events), func(i int) bool { return events[i].TimeMS > restored.TimeMS })
 		events = slices.Insert(events, place, restored)
 	}
-	return slices.Clone(r.points), events, r.unsampled == nil
+	return slices.Clone(r.points), events, maps.Clone(r.omitted), r.unsampled == nil
 }
 
 // Of returns what this server remembers of a semaphore. It does not use the backend.
 func (h *History) Of(key string) wire.History {
-	points, events, sampled := h.copyOf(key)
+	points, events, omitted, sampled := h.copyOf(key)
 	result := wire.History{
 		IntervalMS: h.interval.Milliseconds(),
 		SinceMS:    h.since.UnixMilli(),
@@ -147,6 +155,8 @@ func (h *History) Of(key string) wire.History {
 		Samples:    make([]wire.Sample, len(points)),
 		Events:     make([]wire.Event, len(events)),
 		AllEvents:  !h.infers,
+
+		OmittedEvents: omitted,
 	}
 
 	switch {

@@ -162,6 +162,9 @@ func TestFloodOfEventsHidesNoOthers(t *testing.T) {
 		if len(events) != 1+maxEvents || events[0].Type != wire.EventPaused || events[maxEvents].Holder != "4999" {
 			t.Errorf("got %+v, want the pause and the last expirations", events)
 		}
+		if got := f.Of("noisy").OmittedEvents; len(got) != 1 || got[wire.EventExpired] != 5000-maxEvents {
+			t.Errorf("got the omitted events %v, want all other expirations", got)
+		}
 	})
 }
 
@@ -180,21 +183,74 @@ func TestEventsAreInferredFromSamples(t *testing.T) {
 		time.Sleep(2 * testInterval)
 
 		f.do(semaphore.Pause{Key: "s"})
-		released := semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{Token: 7, Label: "job"}}
-		f.Replied(semaphore.Client{User: "ann"}, semaphore.Release{Key: "s", Holder: "d", Force: true}, released)
+		f.Changed(semaphore.Change{Kind: semaphore.ChangeReleased, Key: "s", User: "ann", Grant: semaphore.Expiry{Holder: "d", Token: 7, Label: "job"}})
 		time.Sleep(testInterval)
 		f.do(semaphore.Delete{Key: "s"})
 		time.Sleep(2 * testInterval)
 
 		f.wantJSON(f.Of("s").Events,
 			"15 map[holder:a type:expired]",
-			"20 map[count:2 type:expired]",
-			"20 map[changes:[map[from:3 setting:capacity to:5] map[from:-1 setting:max_hold_ms to:1000]] type:resized]",
-			"20 map[paused_ms:54990 type:paused]",
+			"20 map[count:2 inferred:true type:expired]",
+			"20 map[changes:[map[from:3 setting:capacity to:5] map[from:-1 setting:max_hold_ms to:1000]] inferred:true type:resized]",
+			"20 map[inferred:true paused_ms:54990 type:paused]",
 			"35 map[holder:d label:job token:7 type:released user:ann]",
-			"40 map[paused_ms:0 type:paused]",
-			"50 map[type:deleted]")
+			"40 map[inferred:true paused_ms:0 type:paused]",
+			"50 map[inferred:true type:deleted]")
 	})
+}
+
+func capacity(n int64) semaphore.Setup { return semaphore.Setup{Capacity: semaphore.SomeInt(n)} }
+
+func TestOwnChangesHaveTheirTimeAndAreNotInferredAgain(t *testing.T) {
+	run(t, Config{Interval: testInterval, InferChanges: true}, metrics.DefaultConfig(), func(f *fixture) {
+		f.create("s")
+		time.Sleep(testInterval)
+
+		// Another server has set the capacity 4 just before.
+		f.do(semaphore.Resize{Key: "s", Capacity: semaphore.SomeInt(5)})
+		f.Changed(semaphore.Change{Kind: semaphore.ChangeResized, Key: "s", Before: capacity(4), After: capacity(5)})
+		time.Sleep(time.Second)
+		f.do(semaphore.Pause{Key: "s", Duration: time.Hour})
+		f.Changed(semaphore.Change{Kind: semaphore.ChangePaused, Key: "s", Paused: time.Hour})
+		time.Sleep(testInterval)
+		f.do(semaphore.Pause{Key: "s"})
+		f.Changed(semaphore.Change{Kind: semaphore.ChangePaused, Key: "s"})
+		time.Sleep(testInterval)
+		f.do(semaphore.Delete{Key: "s"})
+		f.Changed(semaphore.Change{Kind: semaphore.ChangeDeleted, Key: "s"})
+		time.Sleep(2 * testInterval)
+
+		f.wantJSON(f.Of("s").Events,
+			"15 map[changes:[map[from:3 setting:capacity to:4]] inferred:true type:resized]",
+			"15 map[changes:[map[from:4 setting:capacity to:5]] type:resized]",
+			"16 map[paused_ms:3.6e+06 type:paused]",
+			"26 map[paused_ms:0 type:paused]",
+			"36 map[type:deleted]")
+	})
+}
+
+func TestSampleThatPredatesAnOwnChangeDoesNotUndoIt(t *testing.T) {
+	for _, kind := range []semaphore.ChangeKind{semaphore.ChangeResized, semaphore.ChangeCapacity} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t, Config{Interval: testInterval, InferChanges: true}, metrics.DefaultConfig())
+			sample := func(capacity int64, readAt time.Time) {
+				f.addSample("s", &semaphore.Info{Usage: semaphore.Usage{Capacity: capacity}}, readAt)
+			}
+			sample(3, time.Now())
+			time.Sleep(testInterval)
+
+			slowRead := time.Now()
+			time.Sleep(time.Second)
+			f.Changed(semaphore.Change{Kind: kind, Key: "s", Before: capacity(3), After: capacity(1)})
+			sample(3, slowRead)
+			time.Sleep(testInterval)
+			sample(1, time.Now())
+
+			if events := f.Of("s").Events; len(events) != 1 {
+				t.Errorf("kind %d: got %+v, want only the change", kind, events)
+			}
+		})
+	}
 }
 
 type countingReader struct {
@@ -287,6 +343,7 @@ func TestMemoryOfTheHistoryIsBounded(t *testing.T) {
 					{Kind: semaphore.ChangeResized, Key: key, User: long, After: all},
 					{Kind: semaphore.ChangeGroup, Key: key, User: long, Group: long, HasGroup: true, After: group},
 					{Kind: semaphore.ChangePaused, Key: key, User: long, Group: long, HasGroup: true},
+					{Kind: semaphore.ChangeCapacity, Key: key, After: semaphore.Setup{Capacity: one}, Grant: semaphore.Expiry{Holder: long, Label: long}},
 					{Kind: semaphore.ChangeReleased, Key: key, User: long, Grant: grant},
 					{Kind: semaphore.ChangeDeleted, Key: key, User: long},
 				})
@@ -295,10 +352,10 @@ func TestMemoryOfTheHistoryIsBounded(t *testing.T) {
 				time.Sleep(testInterval) // the deletions have stopped the sampling
 			}
 		}
-		if got := len(f.Of(keys[0]).Events); got != 7*maxEvents {
-			t.Fatalf("got %d events, want %d", got, 7*maxEvents)
+		if got := len(f.Of(keys[0]).Events); got != 8*maxEvents {
+			t.Fatalf("got %d events, want %d", got, 8*maxEvents)
 		}
-		wantAtMost("samples and events", 75)
+		wantAtMost("samples and events", 80)
 		runtime.KeepAlive(keys)
 	})
 }

@@ -49,9 +49,8 @@ func (h *History) deselect(key string, deleted bool) {
 	if r == nil {
 		return
 	}
-	wasSampled := r.info != nil
-	if deleted && wasSampled && h.infers {
-		r.add(&wire.Event{TimeMS: time.Now().UnixMilli(), Type: wire.EventDeleted})
+	if deleted && r.explained != nil {
+		r.add(&wire.Event{TimeMS: time.Now().UnixMilli(), Type: wire.EventDeleted, Inferred: true})
 	}
 	h.stopSampling(r)
 }
@@ -95,7 +94,8 @@ func (h *History) addSample(key string, info *semaphore.Info, readAt time.Time) 
 
 	if r.info == nil {
 		r.reportedExpirations = 0
-	} else if h.infers {
+	}
+	if h.infers {
 		r.inferEvents(info, readAt)
 	}
 	r.info = info

@@ -11,22 +11,26 @@ func (s *Server) getHistory(r *request) response {
 		return errorResponse(err)
 	}
 	history := s.cfg.History.Of(r.key())
-	history.Events = redactEvents(history.Events, r.permissions(r.key()))
+	redactEvents(&history, r.permissions(r.key()))
 	return okResponse(history)
 }
 
-// redactEvents removes what a user with these permissions could not have read from a listing. It modifies events.
-func redactEvents(events []wire.Event, permissions []string) []wire.Event {
-	if !slices.Contains(permissions, "sem.holders") {
-		for i, e := range events {
-			if e.Holder != "" {
-				events[i] = wire.Event{TimeMS: e.TimeMS, Type: e.Type, User: e.User}
-			}
+// redactEvents removes what a user with these permissions could not have read from a listing.
+func redactEvents(history *wire.History, permissions []string) {
+	for i := range history.Events {
+		e := &history.Events[i]
+		listing := "sem.holders"
+		if e.Waiting {
+			listing = "sem.waiters"
+		}
+		if e.Holder != "" && !slices.Contains(permissions, listing) {
+			e.EventHolder = wire.EventHolder{}
+			e.Group = nil
 		}
 	}
 	if !slices.Contains(permissions, "sem.groups") {
 		aboutGroup := func(e wire.Event) bool { return e.Group != nil && e.Holder == "" }
-		events = slices.DeleteFunc(events, aboutGroup)
+		history.Events = slices.DeleteFunc(history.Events, aboutGroup)
+		delete(history.OmittedEvents, wire.EventGroupChanged)
 	}
-	return events
 }

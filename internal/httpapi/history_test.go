@@ -25,6 +25,20 @@ func TestHistoryShowsOnlyWhatTheUserMayRead(t *testing.T) {
 	f.send("GET /v1/semaphores/s/history").want(401)
 }
 
+func TestClientsCapacityNamesOnlyWhomTheUserMayList(t *testing.T) {
+	f := newFixture(t, users+"user holders on >s ~* +sem.info +sem.holders\n", func(cfg *Config) {
+		cfg.History = history.New(history.Config{Interval: time.Hour}, cfg.Exporter)
+	})
+	after := semaphore.Setup{Capacity: semaphore.SomeInt(77)}
+	f.api.cfg.History.Applied(time.Now(), nil, []semaphore.Change{
+		{Kind: semaphore.ChangeCapacity, Key: "s", Grant: semaphore.Expiry{Holder: "job-1"}},
+		{Kind: semaphore.ChangeCapacityAwaited, Key: "s", After: after, Grant: semaphore.Expiry{Holder: "job-2"}},
+	})
+
+	f.send("GET /v1/semaphores/s/history", view).want(200, "job-1", "job-2")
+	f.send("GET /v1/semaphores/s/history", "Authorization: Bearer holders:s").want(200, "job-1", "!job-2", `"to":77`)
+}
+
 func TestHealthNeedsALoginButNoPermission(t *testing.T) {
 	f := newFixture(t, users)
 	f.send("GET /v1/health", work).want(200, `"ready":`)

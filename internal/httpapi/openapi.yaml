@@ -748,11 +748,15 @@ components:
         now_ms: {type: integer, format: int64, description: "The server's clock, as Unix time."}
         samples: {type: array, items: {$ref: "#/components/schemas/Sample"}, description: "The last 360, oldest first."}
         events: {type: array, items: {$ref: "#/components/schemas/Event"}, description: "The last 10 of each type, oldest first."}
+        omitted_events:
+          type: object
+          additionalProperties: {type: integer, format: int64}
+          description: For each type, how many older events were dropped. An event with a count stands for that many. Absent if none was.
         all_events:
           type: boolean
           description: >-
-            False in Redis mode. A server then infers changes of settings, pauses and deletions from its samples, without
-            a user. It knows only its own forced releases, and only counts the expirations that other servers have found.
+            False in Redis mode. A server then knows the changes that were made through it. It infers the settings, pauses
+            and deletions of other servers from its samples, and only counts the expirations that they have found.
     Sample:
       type: object
       required: [time_ms, capacity, in_use, waiters, grants_per_second, cost_per_second, wait_ms]
@@ -770,19 +774,27 @@ components:
       description: Fields that do not apply are absent. A text of more than 128 bytes is cut, and ends in "…".
       properties:
         time_ms: {type: integer, format: int64, description: "Unix time."}
-        type: {type: string, description: "expired, released (by force), created, resized, group_changed, paused (also for a resume), deleted, or restored (from a backup; only the latest)."}
+        type:
+          type: string
+          description: >-
+            expired, released (by force), created, resized, client_capacity (the effect of an acquire's capacity),
+            group_changed, paused (also for a resume), deleted, restored (from a backup; only the latest), or
+            redis_restored (after Redis has lost data).
+        inferred: {type: boolean, description: "In Redis mode, a sample has revealed the event at time_ms. It has happened earlier."}
         user: {type: string, description: "Who sent the command."}
         group: {type: string, description: "The holder's group, or the group that was changed or paused, which can be the empty one. Events about a group need the permission for SEM.GROUPS."}
-        holder: {type: string, description: "This and the next fields describe the grant that has ended. They need the permission for SEM.HOLDERS."}
+        holder: {type: string, description: "This and the next four fields describe the grant that has ended, or the client whose capacity applies. They need the permission for SEM.HOLDERS, or with waiting for SEM.WAITERS."}
         label: {type: string}
         token: {type: integer, format: int64}
         permits: {type: integer, format: int64}
-        held_ms: {type: integer, format: int64}
+        held_ms: {type: integer, format: int64, description: "Absent if it is unknown, as for a raw client."}
+        lease_reason: {type: string, description: "With expired: max_hold if the grant had reached the maximum hold."}
+        waiting: {type: boolean, description: "With client_capacity: the request was queued, and its lower capacity applies once it is next."}
         count: {type: integer, format: int64, description: "In Redis mode, the expirations that other servers have found since the previous sample."}
         paused_ms: {type: integer, format: int64, description: "The length of the pause. 0 means that it was ended."}
         changes:
           type: array
-          description: With created, resized and group_changed.
+          description: With created, resized, client_capacity and group_changed.
           items:
             type: object
             required: [setting, from, to]

@@ -15,6 +15,8 @@ type History struct {
 	Samples    []Sample `json:"samples"` // never nil, which JSON would show as null
 	Events     []Event  `json:"events"`  // never nil either
 	AllEvents  bool     `json:"all_events"`
+
+	OmittedEvents map[string]int64 `json:"omitted_events,omitempty"` // by type
 }
 
 // The values of History.Recording.
@@ -39,30 +41,35 @@ type Sample struct {
 
 // Event is something that has happened to a semaphore.
 type Event struct {
-	TimeMS int64   `json:"time_ms"`
-	Type   string  `json:"type"`
-	User   string  `json:"user,omitempty"`
-	Group  *string `json:"group,omitempty"`
-	EndedGrant
-	Count    int64           `json:"count,omitempty"`
-	PausedMS *int64          `json:"paused_ms,omitempty"`
-	Changes  []SettingChange `json:"changes,omitempty"`
+	TimeMS   int64   `json:"time_ms"`
+	Type     string  `json:"type"`
+	Inferred bool    `json:"inferred,omitempty"`
+	Waiting  bool    `json:"waiting,omitempty"`
+	User     string  `json:"user,omitempty"`
+	Group    *string `json:"group,omitempty"`
+	EventHolder
+	LeaseReason string          `json:"lease_reason,omitempty"`
+	Count       int64           `json:"count,omitempty"`
+	PausedMS    *int64          `json:"paused_ms,omitempty"`
+	Changes     []SettingChange `json:"changes,omitempty"`
 }
 
 // The values of Event.Type.
 const (
-	EventExpired      = "expired"
-	EventReleased     = "released"
-	EventCreated      = "created"
-	EventResized      = "resized"
-	EventGroupChanged = "group_changed"
-	EventPaused       = "paused"
-	EventDeleted      = "deleted"
-	EventRestored     = "restored"
+	EventExpired        = "expired"
+	EventReleased       = "released"
+	EventCreated        = "created"
+	EventResized        = "resized"
+	EventClientCapacity = "client_capacity"
+	EventGroupChanged   = "group_changed"
+	EventPaused         = "paused"
+	EventDeleted        = "deleted"
+	EventRestored       = "restored"
+	EventRedisRestored  = "redis_restored"
 )
 
-// EndedGrant is the part of an Event that SEM.HOLDERS would have shown.
-type EndedGrant struct {
+// EventHolder is the part of an Event that SEM.HOLDERS or SEM.WAITERS would have shown.
+type EventHolder struct {
 	Holder  string `json:"holder,omitempty"`
 	Label   string `json:"label,omitempty"`
 	Token   int64  `json:"token,omitempty"`

@@ -124,6 +124,22 @@ func TestHTTPSamplingWritesNothingToTheLog(t *testing.T) {
 	}
 }
 
+func TestHTTPRedisModeRecordsEachOwnChangeWithoutSamples(t *testing.T) {
+	t.Parallel()
+	n := testserver.StartRedisMode(t, redisd.Run(t).URL(), "--history-interval", "1h")
+	conn := n.Dial()
+	conn.MustDo("SEM.CREATE", "s", 2)
+	conn.MustDo("SEM.RESIZE", "s", 0, "MAXHOLD", 3_600_000)
+	conn.MustDo("SEM.PAUSE", "s", 600_000)
+	conn.MustDo("SEM.PAUSE", "s", 0)
+	conn.MustDo("SEM.DELETE", "s")
+
+	newAPIClient(t, n).want("GET /semaphores/s/history", 200,
+		`"created","user":"default","changes":\[\{"setting":"capacity","from":-1,"to":2\}\]`+
+			`.*"resized","user":"default".*"capacity","from":2,"to":0.*"max_hold_ms","from":-1,"to":3600000`+
+			`.*"paused","user":"default","paused_ms":600000.*"paused","user":"default","paused_ms":0.*"deleted","user":"default"`)
+}
+
 func TestHTTPRedisModeInfersWhatAnotherServerHasDone(t *testing.T) {
 	t.Parallel()
 	redis := redisd.Run(t)
@@ -134,7 +150,7 @@ func TestHTTPRedisModeInfersWhatAnotherServerHasDone(t *testing.T) {
 
 	other.MustDo("SEM.RESIZE", "s", 3)
 	other.Acquire("s", "LEASE", 1)
-	c.await("/semaphores/s/history", `"resized","changes":\[\{"setting":"capacity","from":2,"to":3`)
+	c.await("/semaphores/s/history", `"resized","inferred":true,"changes":\[\{"setting":"capacity","from":2,"to":3`)
 	c.await("/semaphores/s/history", `"expired"`)
 	c.want("GET /semaphores/s/history", 200, `"all_events":false`)
 

@@ -195,14 +195,18 @@ func (l *Log) Expired(expiry semaphore.Expiry) {
 	if expiry.Deleted {
 		message = "lease deleted"
 	}
-	l.emit(slog.LevelInfo, message,
+	args := []any{
 		"semaphore", expiry.Key,
 		"holder", expiry.Holder,
 		"token", expiry.Token,
 		"label", expiry.Label,
 		"permits", expiry.Permits,
 		"held_ms", expiry.Held.Milliseconds(),
-	)
+	}
+	if expiry.Reason != semaphore.LeaseNone {
+		args = append(args, "lease_reason", expiry.Reason.String())
+	}
+	l.emit(slog.LevelInfo, message, args...)
 }
 
 func (l *Log) enabled(level slog.Level) bool { return l.handler.Enabled(context.Background(), level) }
