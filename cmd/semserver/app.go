@@ -146,6 +146,7 @@ func (a *app) serveHTTP(registry prometheus.Gatherer) {
 	onlyUnixClients := a.tcp.addr == "" && a.tls.addr == ""
 	a.api = httpapi.New(httpapi.Config{
 		Ready:           a.ready,
+		Trouble:         a.trouble,
 		Metrics:         registry,
 		Exporter:        a.observers.exporter,
 		History:         a.observers.history,

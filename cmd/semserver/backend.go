@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/cluster"
+	"github.com/semserver/semserver/internal/httpapi"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
@@ -18,6 +19,8 @@ type backend interface {
 	semaphore.Backend
 	// Ready returns nil if the backend can execute requests, and otherwise the reason.
 	Ready() error
+	// OutOfMemory reports whether new acquires can fail with OOM. That does not affect Ready.
+	OutOfMemory() bool
 	// Halt fails all pending requests.
 	Halt()
 	Close() error
@@ -70,6 +73,15 @@ func (a *app) openRedis(registry prometheus.Registerer, serverConfig *server.Con
 	serverConfig.Report = infoSection("Redis", engine.Report)
 	serverConfig.CheckRequest = redisbackend.CheckRequest
 	return nil
+}
+
+// trouble implements httpapi.Config.Trouble.
+func (a *app) trouble() httpapi.Trouble {
+	trouble := httpapi.Trouble{OutOfMemory: a.backend.OutOfMemory()}
+	if engine, ok := a.backend.(*redisbackend.Engine); ok {
+		trouble.Restoring = engine.Restoring()
+	}
+	return trouble
 }
 
 // passwordHint names the flag to check if err is an authentication failure.

@@ -20,9 +20,16 @@ func (s *Server) listNodes(r *request) response {
 
 // health is what every user may know about the cluster. It lists no nodes, and Reason is the public text of /readyz.
 type health struct {
-	Ready          bool   `json:"ready"`
-	Reason         string `json:"reason,omitempty"`
-	*clusterHealth        // nil in Redis mode
+	Ready  bool   `json:"ready"`
+	Reason string `json:"reason,omitempty"`
+	Trouble
+	*clusterHealth // nil in Redis mode
+}
+
+// Trouble is what can keep a server from granting permits although it is ready.
+type Trouble struct {
+	OutOfMemory bool `json:"out_of_memory,omitempty"`
+	Restoring   bool `json:"restoring,omitempty"` // Redis may have lost data, which the servers are putting back
 }
 
 type clusterHealth struct {
@@ -35,6 +42,9 @@ func (s *Server) getHealth(*request) response {
 	result := health{Ready: true}
 	if err := s.checkReady(); err != nil {
 		result = health{Reason: err.Error()}
+	}
+	if s.cfg.Trouble != nil {
+		result.Trouble = s.cfg.Trouble()
 	}
 
 	nodes, err := s.attached.Load().cluster.ListNodes()

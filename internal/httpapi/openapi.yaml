@@ -47,6 +47,8 @@ paths:
                 properties:
                   ready: {type: boolean, description: "As /readyz. In Redis mode, false if Redis is not usable."}
                   reason: {type: string, description: "Why it is not ready, for people. Absent if it is."}
+                  out_of_memory: {type: boolean, description: "True if Redis has reached its maxmemory, or the state is within 8 KiB of --max-memory. New acquires can then fail with OOM, although the server is ready. Otherwise absent."}
+                  restoring: {type: boolean, description: "True while requests wait because Redis may have lost data, which the servers are restoring. Otherwise absent."}
                   quorum: {type: boolean, description: "As in /v1/nodes. This and the next fields are absent in Redis mode."}
                   voters: {type: integer}
                   reachable_voters: {type: integer}
@@ -582,7 +584,7 @@ components:
         last: {type: integer, format: int64}
     Summary:
       type: object
-      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason]
+      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason, recovery_ms]
       properties:
         name: {type: string}
         path: {type: string, description: "The URL path. Unlike name, it preserves bytes that are not UTF-8."}
@@ -595,6 +597,7 @@ components:
         paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
         next_start_ms: {type: integer, format: int64, description: "Until the pause, the rate and the budget allow a grant."}
         wait_reason: {$ref: "#/components/schemas/WaitReason"}
+        recovery_ms: {type: integer, format: int64, description: "Until grants resume after Redis has lost a key. -1 if that needs an operator."}
     IfRevision:
       type: integer
       format: int64
