@@ -241,7 +241,10 @@ browserTest("Redis mode does not claim to know the oldest of many holders", asyn
   await exceedListing(server, () => ({ permits: 3 }));
   await server.enqueue("db", "next");
   const page = await open(server, "/semaphores/db");
-  await says(section(page, "Why requests wait"), /only the \d+ listed holders, so there may be an older one/);
+  await says(
+    section(page, "Why requests wait"),
+    /only the \d+ listed holders of known age, so there may be an older one/,
+  );
 });
 
 // Redis has an entry for each permit, and there are more of those than rows in a page.

@@ -13,7 +13,7 @@ import {
   signIn,
   submit,
 } from "./browser.js";
-import { eventually, startCluster, startServer } from "./servers.js";
+import { eventually, startCluster, startRedisMode, startServer } from "./servers.js";
 
 /** Starts a server on which healthy semaphores precede all others by name. */
 async function startBusyServer(t) {
@@ -181,3 +181,172 @@ browserTest("a dead leader, and then a lost quorum", async (t, open) => {
   await says(admin.getByRole("alert"), /^Node node-\d cannot be reached/);
   await shows(column(admin, "Name"), ["db"]);
 });
+
+const eventDetails = (page) => column(section(page, "Recent events"), "Details");
+
+/** With this, no event can come from a sample. */
+const NO_SAMPLES = { historyInterval: "1h" };
+
+browserTest("a key that Redis has lost", async (t, open) => {
+  const server = await startRedisMode(t, { flags: ["--reconcile-grace", "10m"] });
+  await server.create("api", 1);
+  await server.create("db", 10);
+  for (const holder of ["a", "b", "c"]) await server.acquire("db", holder);
+  await server.redis("DEL", "sem:db:holders");
+  await server.enqueue("db", "next");
+
+  const page = await open(server);
+  const why = await openFirst(page, "Recovering");
+  await says(why, /^1 waitingRedis has lost a key.*The recovery ends in (9m|10m)/);
+  await shows(why.getByRole("button"), []);
+  await says(section(page, "Holders"), /The holders are unknown/);
+  await says(page.locator(".stats dd").first(), /^– \/ 10$/);
+
+  // A renewal fails, and makes the server rebuild the list.
+  await assert.rejects(server.post("db", "renew", { holder: "a" }));
+  await says(page.locator(".stats dd").first(), /^3 \/ 10$/);
+  await says(why, /Redis has lost a key/);
+
+  // The advice works.
+  for (const holder of ["a", "b", "c"]) {
+    await button(page, `Release ${holder}`).click();
+    await submit(page, "Release");
+  }
+  await shows(holders(page), ["next"]);
+  await shows(why, []);
+});
+
+browserTest("a recovery without an end, while nobody waits", async (t, open) => {
+  const server = await startRedisMode(t);
+  await server.acquire("db", "a", { capacity: 2, persist: true, lease_ms: null });
+  await server.redis("DEL", "sem:db:holders");
+  await says(await openFirst(await open(server), "Recovering"), /^0 waiting.*until you stop and release all holders/);
+});
+
+browserTest("a permit that a raw client has taken", async (t, open) => {
+  const server = await startRedisMode(t, { flags: ["--reconcile-grace", "10m"] });
+  await server.create("db", 2);
+  await server.acquire("db", "first");
+  await server.redis("RPOP", "sem:db:permits");
+  await server.enqueue("db", "next");
+  const why = await openFirst(await open(server), "No free permits");
+  await says(why, /1 permit is missing.*the server restores them by itself/);
+});
+
+browserTest("a full Redis", async (t, open) => {
+  const server = await startRedisMode(t);
+  await server.create("db", 1);
+  const page = await open(server);
+  await server.redis("CONFIG", "SET", "maxmemory", "1");
+  await assert.rejects(server.acquire("db", "first"), /OOM/);
+  await says(page.getByRole("alert"), /Redis is out of memory/);
+  await shows(page.locator("nav .badge"), ["Redis is full"]);
+
+  await server.redis("CONFIG", "SET", "maxmemory", "0");
+  await shows(page.locator("nav .badge"), ["Redis connected"]);
+});
+
+browserTest("a full cluster", async (t, open) => {
+  const server = await startServer(t, { flags: ["--max-memory", "64KiB"] });
+  await server.create("db", 1000);
+  async function fill() {
+    for (let i = 0; i < 1000; i++) await server.acquire("db", String(i).padEnd(250, "x"));
+  }
+  await assert.rejects(fill, /OOM/);
+  await says((await open(server)).getByRole("alert"), /have reached --max-memory/);
+});
+
+browserTest("a Redis that loses its data", async (t, open) => {
+  const server = await startRedisMode(t);
+  await server.acquire("db", "first", { capacity: 1 });
+  const page = await open(server, "/semaphores/db");
+  await shows(holders(page), ["first"]);
+
+  // A restore can be over between two polls, so Redis loses its data until the page has seen one.
+  await eventually(async () => {
+    await server.redis("FLUSHALL");
+    assert.match((await page.getByRole("alert").allTextContents()).join(), /the servers are restoring it/);
+  });
+  await shows(page.locator("nav .badge"), ["Redis connected"]);
+  await says(section(page, "Recent events"), /Data restoredRedis had lost data/);
+  await shows(holders(page), ["first"]);
+});
+
+browserTest("a slow answer from a server that responds", async (t, open) => {
+  const server = await startServer(t);
+  const page = await open(server);
+  await page.getByText("No semaphores yet").waitFor();
+  await page.route("**/v1/semaphores?*", () => {});
+  await says(page.getByRole("alert"), /Out of date.*The answer is overdue/);
+});
+
+browserTest("the history of a semaphore that cannot be read", async (t, open) => {
+  // The last sample is not yet overdue when the page opens.
+  const server = await startRedisMode(t, { historyInterval: "5s" });
+  await server.acquire("db", "first", { capacity: 2 });
+  await eventually(async () => assert.ok((await server.get("db", "history")).samples.length > 0));
+  await server.killRedis();
+
+  const page = await open(server, "/semaphores/db");
+  await says(section(page, "History"), /Last sample at \d\d:\d\d:\d\d, \w+ ago/);
+  assert.deepEqual(await page.getByRole("figure", { name: "Usage" }).locator("b").allTextContents(), ["–", "–"]);
+});
+
+browserTest("a capacity below the permits that are held", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("db", 10);
+  await server.acquire("db", "first", { permits: 7 });
+  await server.enqueue("db", "large", { permits: 5 });
+  await server.post("db", "resize", { capacity: 6 });
+  const why = await openFirst(await open(server), "Over capacity");
+  await says(why, /“large” is next and needs 5 permits, so 6 permits must be released/);
+
+  // The page cannot know which group is next.
+  await server.enqueue("db", "small", { group: "acme" });
+  await says(why, /1 permit is held beyond it/);
+});
+
+for (const [mode, start] of Object.entries({ cluster: startServer, Redis: startRedisMode })) {
+  browserTest(`changes in quick succession in ${mode} mode`, async (t, open) => {
+    const server = await start(t, NO_SAMPLES);
+    await server.create("db", 4);
+    await server.post("db", "resize", { capacity: 2 });
+    await server.post("db", "pause", { duration_ms: 60_000 });
+    await server.post("db", "pause", { duration_ms: 0 });
+
+    const page = await open(server, "/semaphores/db");
+    await shows(column(page, "Event"), ["Resumed", "Paused", "Settings changed", "Created"]);
+    await shows(eventDetails(page), ["", "For 1m 00s", "Capacity 4 → 2", "Capacity 4"]);
+  });
+
+  browserTest(`a client that lowers the capacity in ${mode} mode`, async (t, open) => {
+    const server = await start(t, NO_SAMPLES);
+    await server.acquire("db", "first", { capacity: 4 });
+    await server.enqueue("db", "7f3a", { capacity: 1, label: "old-script" });
+    const page = await open(server, "/semaphores/db");
+    const why = section(page, "Why requests wait");
+    await says(why, /Last change, .* ago: Requested by the waiter “old-script” · Holder ID “7f3a” · Capacity 4 → 1/);
+
+    await server.post("db", "release", { holder: "first" });
+    await server.enqueue("db", "second", { capacity: 4 });
+    await says(why, /Last change, .* ago: Set by “old-script” · Holder ID “7f3a” · Capacity 4 → 1/);
+
+    await server.post("db", "release", { holder: "7f3a" });
+    await says(eventDetails(page).first(), /Capacity 1 → 4/);
+  });
+
+  browserTest(`many expired leases of equal jobs in ${mode} mode`, async (t, open) => {
+    const server = await start(t);
+    await server.create("db", 1);
+    const options = { label: "sleep", wait_ms: 60_000 };
+    for (let i = 0; i < 24; i++) await server.acquire("db", `job-${i}`, { ...options, lease_ms: 1 });
+    await eventually(async () => assert.equal((await server.info("db")).expirations, 24));
+    await server.post("db", "resize", { max_hold_ms: 100 });
+    await server.acquire("db", "slow", options);
+
+    const page = await open(server, "/semaphores/db");
+    await says(eventDetails(page), /^“sleep” held 1 permit for 0s · Ended by the maximum hold · Holder ID “slow”\n/);
+    await says(eventDetails(page), /\n“sleep” held 1 permit for 0s · Holder ID “job-23”\n/);
+    await says(section(page, "Recent events"), /Older events left out: 15 × Lease expired/);
+  });
+}

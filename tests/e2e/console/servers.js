@@ -1,6 +1,6 @@
 // Starts real servers. Each one is killed when its test ends.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -9,13 +9,14 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 
 const BINARY = fileURLToPath(new URL("../../../bin/semserver", import.meta.url));
 
 // Outgoing connections use 127.0.0.1, so they cannot take a port on this address while its server is down.
 const HOST = process.platform === "linux" ? "127.0.9.1" : "127.0.0.1";
 
-const FLAGS = ["--log-level", "error", "--history-interval", "1s"];
+const FLAGS = ["--log-level", "error"];
 
 export const PASSWORD = "sésame:芝麻";
 const USERS = `user admin on >${PASSWORD} ~* +@all
@@ -72,11 +73,12 @@ function launch(t, cwd, command, args) {
 }
 
 /** Starts a server. With auth, it has the users above. */
-export async function startServer(t, { auth = false, flags = [] } = {}) {
+export async function startServer(t, { auth = false, historyInterval = "1s", flags = [] } = {}) {
   const dir = mkdtempSync(join(root, "node-"));
   const http = await freeAddress();
   const address = await freeAddress();
   const args = ["--listen", address, "--http", http, ...FLAGS, ...flags];
+  args.push("--history-interval", historyInterval);
   const headers = { "Content-Type": "application/json" };
   if (auth) {
     writeFileSync(join(dir, "users.acl"), USERS, { mode: 0o600 });
@@ -162,9 +164,11 @@ export async function startWithSentinel(t) {
   return Object.assign(server, { killMaster, failOver: () => expect(sentinel, "SENTINEL FAILOVER main", /OK/) });
 }
 
-export async function startRedisMode(t) {
+/** Starts Redis and a server. `redis` runs a command in that Redis. */
+export async function startRedisMode(t, { flags = [], ...options } = {}) {
   const port = await freePort();
   const killRedis = launch(t, root, "redis-server", ["--bind", HOST, "--port", port, "--save", ""]);
-  const server = await startServer(t, { flags: ["--redis", `redis://${HOST}:${port}`] });
-  return Object.assign(server, { killRedis });
+  const server = await startServer(t, { ...options, flags: ["--redis", `redis://${HOST}:${port}`, ...flags] });
+  const redis = (...command) => promisify(execFile)("redis-cli", ["-e", "-h", HOST, "-p", port, ...command]);
+  return Object.assign(server, { killRedis, redis });
 }

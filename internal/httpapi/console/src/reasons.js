@@ -26,6 +26,15 @@ export const groupName = ({ group }) => group || t.defaultGroup;
 /** The name by which an operator knows a holder or a waiter. */
 export const clientName = ({ label, holder }) => (label && !DEFAULT_LABEL.test(label) ? label : holder);
 
+/** Redis does not record when a raw holder, whose token is 0, took its permit. */
+const hasAge = ({ token }) => Number(token) !== 0;
+
+/** Reports whether a semaphore grants and renews nothing, because Redis has lost one of its keys. */
+export const isRecovering = ({ recovery_ms }) => recovery_ms !== 0;
+
+/** After Redis has lost the key of the holders, they seem to be none until the server has rebuilt it. */
+export const hasLostHolders = (semaphore) => isRecovering(semaphore) && semaphore.holders === 0;
+
 /** Returns the wait reason that a group's own pause, budget or rate would give a new request, or undefined. */
 export function lockout({ paused_ms, next_start_ms, budget, budget_available }) {
   if (paused_ms > 0) return "pause";
@@ -60,14 +69,25 @@ export function groupReason(semaphore, group) {
 }
 
 /**
- * Returns the causes of waiting in an overview, the one with the most waiters first. A pause or a lockout counts even
- * without waiters. A cause is { key, waiters, title, facts, advice, remedies }. facts are sentences, and falsy ones do not
- * apply. A remedy is one of { edit: setting, group }, { resume: true, group }, { release: holder } and { cancel: waiter }.
+ * Returns the causes of waiting in an overview, the one with the most waiters first. A recovery, a pause or a lockout
+ * counts even without waiters. A cause is { key, waiters, title, facts, advice, remedies }. facts are sentences, and falsy
+ * ones do not apply. A remedy is one of { edit: setting, group }, { resume: true, group }, { release: holder } and
+ * { cancel: waiter }.
  */
 export function causes({ semaphore, holders = [], waiters = [], groups = [] }, mode) {
   // Cluster mode lists the oldest holders first. Redis mode lists those of a large semaphore in no order.
-  const hasOldest = mode !== "redis" || holders.length >= semaphore.holders;
-  const listings = { semaphore, holders, waiters, groups, hasOldest };
+  const dated = holders.filter(hasAge);
+  const hasOldest = mode !== "redis" || dated.length >= semaphore.holders;
+  const listings = { semaphore, holders: dated, waiters, groups, hasOldest };
+
+  // The server's wait reason is then "capacity", but no change of a limit would let a request through.
+  if (isRecovering(semaphore)) {
+    const recovery = { key: "recovery", waiters: semaphore.waiters, ...explainRecovery(semaphore) };
+    return semaphore.paused_ms > 0
+      ? [recovery, { key: "pause", waiters: 0, ...explain("pause", listings) }]
+      : [recovery];
+  }
+
   const found = [];
   const shared = new Map(); // from a reason to the number of waiters that the semaphore holds back for it
   for (const group of groups.filter((group) => group.waiters > 0)) {
@@ -123,6 +143,19 @@ function explain(reason, listings, group) {
   return { title: t.waitStatus[reason] ?? reason, facts: [], advice: t.advice.unlistedGroup, remedies: [] };
 }
 
+function explainRecovery(semaphore) {
+  const { recovery_ms } = semaphore;
+  return {
+    title: t.cause.recovery,
+    facts: [
+      recovery_ms > 0 ? t.cause.recoveryEnds(formatDuration(recovery_ms)) : t.cause.recoveryHasNoEnd,
+      hasLostHolders(semaphore) && t.lostHolders,
+    ],
+    advice: t.advice.recovery,
+    remedies: [],
+  };
+}
+
 function explainGroupLimit({ semaphore, holders, waiters }, group) {
   const head = waiters.find((waiter) => waiter.group === group.group);
   const members = holders.filter((holder) => holder.group === group.group);
@@ -155,7 +188,7 @@ function explainCapacity({ semaphore, holders, waiters, groups, hasOldest }) {
   const cause = {
     title: t.cause.full(in_use, capacity),
     facts: [
-      in_use > capacity && t.cause.excess(in_use - capacity + 1),
+      in_use > capacity && excessFact(semaphore, waiters),
       quarantined > 0 && t.cause.quarantined(quarantined, formatMeasured(Math.max(0, quarantine_ms))),
       missing > 0 && t.cause.missing(missing),
       ...(oldest ? holderFacts(semaphore, oldest) : []),
@@ -182,6 +215,12 @@ function explainCapacity({ semaphore, holders, waiters, groups, hasOldest }) {
     cause.remedies.unshift({ release: oldest });
   }
   return cause;
+}
+
+/** With several groups, or without the listing of waiters, the size of the next grant is unknown. */
+function excessFact({ in_use, capacity, groups }, [head]) {
+  if (!head || groups > 1) return t.cause.overCapacity(in_use - capacity);
+  return t.cause.excess(in_use + head.permits - capacity, clientName(head), head.permits);
 }
 
 /** Returns a waiter that is first in its group, is not held back by that group, and needs more than is available. */

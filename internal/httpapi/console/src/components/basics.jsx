@@ -107,6 +107,12 @@ export function Clock({ since, until }) {
   return <span role="timer">{read()}</span>;
 }
 
+/** Without an error, the request is only overdue. The server may be well, and wait for a leader or for Redis. */
+function failureText(error) {
+  if (!error) return t.overdue;
+  return error.status ? t.serverSays(error.message) : t.unreachable;
+}
+
 /** Explains why a poll has no current data. It renders nothing while all is well. */
 export function PollStatus({ poll: { data, error, stale } }) {
   if (!stale) return !data && <Empty>{t.loading}</Empty>;
@@ -114,8 +120,7 @@ export function PollStatus({ poll: { data, error, stale } }) {
   if (error?.status < 500) return <Banner>{t.serverSays(error.message)}</Banner>;
   return (
     <Banner tone="warning">
-      <strong>{data ? t.stale(formatTime(data.time)) : t.noData}</strong>{" "}
-      {error?.status ? t.serverSays(error.message) : t.unreachable} {t.retrying}
+      <strong>{data ? t.stale(formatTime(data.time)) : t.noData}</strong> {failureText(error)} {t.retrying}
     </Banner>
   );
 }

@@ -37,7 +37,7 @@ export function Causes({ overview, history, mode, button }) {
           <div class="text">
             <h2>{title}</h2>
             <p>{facts.filter(Boolean).join(t.sentenceGap)}</p>
-            {history && <LastChange history={history} remedies={remedies} />}
+            {history && <LastChange history={history} semaphore={semaphore} remedies={remedies} />}
             <p class="muted">{advice}</p>
           </div>
           <div class="remedies">{remedies.map(remedyButton)}</div>
@@ -49,15 +49,19 @@ export function Causes({ overview, history, mode, button }) {
 }
 
 /** Shows the last recent change of the setting that a remedy would edit. Many incidents begin with one. */
-function LastChange({ history: { events, now_ms }, remedies }) {
+function LastChange({ history: { events, now_ms }, semaphore, remedies }) {
   const remedy = remedies.find(({ edit }) => edit);
   if (!remedy) return null;
 
   // "rate" also stands for "rate_burst", and a group's "limit" for the semaphore's "group_limit".
   const prefixIn = (event) => (remedy.group && event.type === "resized" ? `group_${remedy.edit}` : remedy.edit);
   const related = (event) => (event.changes ?? []).filter(({ setting }) => setting.startsWith(prefixIn(event)));
-  const applies = ({ type, group }) =>
-    type === "resized" || (type === "group_changed" && group === remedy.group?.group);
+  function applies({ type, group, changes }) {
+    // The clients' capacity also changes without an event, as when a waiter gives up.
+    if (type === "client_capacity")
+      return semaphore.capacity_source === "clients" && changes[0].to === semaphore.capacity;
+    return type === "resized" || (type === "group_changed" && group === remedy.group?.group);
+  }
   const event = events.findLast((event) => applies(event) && related(event).length > 0);
   if (!event || now_ms - event.time_ms > RECENT_MS) return null;
   return (

@@ -16,12 +16,18 @@ export function useHealth(mayListNodes) {
 }
 
 /** Returns { tone, badge }, and for a problem also { title, detail }. */
-function assess({ ready, reason, quorum, voters, reachable_voters: up, down }) {
-  if (voters === undefined) {
-    if (ready) return { tone: "good", badge: t.health.redisUp };
+const assess = (health) => (health.voters === undefined ? assessRedis(health) : assessCluster(health));
+
+function assessRedis({ ready, reason, restoring, out_of_memory }) {
+  if (!ready) {
     return { tone: "danger", badge: t.health.redisDown, title: t.health.redisDownTitle, detail: t.serverSays(reason) };
   }
+  if (restoring) return { tone: "warning", ...t.health.restoring };
+  if (out_of_memory) return { tone: "danger", ...t.health.redisFull };
+  return { tone: "good", badge: t.health.redisUp };
+}
 
+function assessCluster({ ready, reason, out_of_memory, quorum, voters, reachable_voters: up, down }) {
   const majority = Math.floor(voters / 2) + 1;
   const badge = t.health.nodesUp(up, voters);
   const missing = down.length > 0 ? t.health.unreachable(down) : t.health.unreachableCount(voters - up);
@@ -34,6 +40,10 @@ function assess({ ready, reason, quorum, voters, reachable_voters: up, down }) {
   }
   if (!ready) {
     return { tone: "danger", badge: t.health.notReady, title: t.health.notReadyTitle, detail: t.serverSays(reason) };
+  }
+  if (out_of_memory) {
+    const detail = [t.health.full.detail, up < voters && missing].filter(Boolean).join(t.sentenceGap);
+    return { tone: "danger", ...t.health.full, detail };
   }
   if (up < voters)
     return { tone: "warning", badge, title: missing, detail: t.health.degraded(up, voters, up - majority) };

@@ -40,10 +40,10 @@ export function useHistory(path) {
 }
 
 /** Inserts a sample without values wherever the server has missed one, so that no line bridges the gap. */
-function withGaps({ samples, interval_ms, now_ms }) {
+function withGaps({ samples, interval_ms, now_ms }, interrupted) {
   // The legend shows the last sample, which must not pass for the present if the server has stopped sampling.
-  const stopped = now_ms - samples.at(-1)?.time_ms > 3 * interval_ms;
-  if (stopped) samples = [...samples, { time_ms: now_ms }];
+  const stopped = interrupted || now_ms - samples.at(-1)?.time_ms > 3 * interval_ms;
+  if (stopped && samples.length > 0) samples = [...samples, { time_ms: now_ms }];
 
   return samples.flatMap((sample, i) => {
     // If no wait has ended, there is no average. A 0 would suggest that a queue which stands still is fast.
@@ -54,9 +54,10 @@ function withGaps({ samples, interval_ms, now_ms }) {
   });
 }
 
-export function Charts({ history: { data, error, stale }, name, session }) {
+/** interrupted means that the semaphore cannot be read now, so its last sample says nothing about the present. */
+export function Charts({ history: { data, error, stale }, name, session, interrupted }) {
   const [recentOnly, setRecentOnly] = useState(false);
-  const samples = useMemo(() => data && withGaps(data), [data]);
+  const samples = useMemo(() => data && withGaps(data, interrupted), [data, interrupted]);
   if (!data)
     return (
       <Card title={t.history}>
@@ -71,8 +72,15 @@ export function Charts({ history: { data, error, stale }, name, session }) {
   );
   const charts = samples.some((sample) => sample.cost_per_second > 0) ? [...CHARTS, COST_CHART] : CHARTS;
   const unsampled = t.notRecording[data.recording];
+  const last = data.samples.at(-1);
+  const aside = (
+    <>
+      {last && <span>{t.lastSample(formatTime(last.time_ms), formatDuration(data.now_ms - last.time_ms))}</span>}
+      {zoom}
+    </>
+  );
   return (
-    <Card title={t.history} aside={zoom}>
+    <Card title={t.history} aside={aside}>
       {samples.length > 0 ? (
         <div class={stale ? "charts stale" : "charts"}>
           {charts.map((chart) => (
@@ -101,7 +109,13 @@ function GrafanaLink({ url, name }) {
   );
 }
 
-const TONES = { expired: "warning", released: "danger", deleted: "danger", restored: "danger" };
+const TONES = {
+  expired: "warning",
+  released: "danger",
+  deleted: "danger",
+  restored: "danger",
+  redis_restored: "danger",
+};
 
 function eventType({ type, paused_ms }) {
   const shown = type === "paused" && !paused_ms ? "resumed" : type;
@@ -118,29 +132,50 @@ function changeText({ setting, from, to }) {
   return from < 0 ? `${label} ${format(to)}` : `${label} ${format(from)} → ${format(to)}`;
 }
 
+/** Says what the holder of an event has done. */
+function holderText(event) {
+  const { type, holder, permits, held_ms, waiting } = event;
+  if (!holder) return undefined;
+  const name = clientName(event);
+  if (type === "client_capacity") return waiting ? t.event.capacityAwaited(name) : t.event.capacitySet(name);
+
+  // Redis has no start time for a raw holder.
+  return t.event.grant(name, permits, held_ms > 0 ? formatDuration(held_ms) : undefined);
+}
+
 /** Describes an event, apart from its time and type. */
 export function eventText(event) {
-  const { holder, label, group, count, permits, held_ms, paused_ms, changes = [], user } = event;
+  const { type, holder, label, group, count, lease_reason, paused_ms, changes = [], user, inferred } = event;
   const parts = [
-    // Of a forced release in Redis mode, only the holder is known.
-    holder &&
-      (permits ? t.event.grant(clientName(event), permits, formatDuration(held_ms ?? 0)) : quote(clientName(event))),
+    holderText(event),
+    lease_reason === "max_hold" && t.event.maxHold,
+    // Equal jobs have the same label, so only the ID tells them apart.
+    holder && holder !== clientName(event) && t.event.holderID(holder),
     label && label !== clientName(event) && quote(label),
+    type === "redis_restored" && t.event.redisRestored,
     count > 0 && t.event.count(count),
     (group || (group === "" && holder === undefined)) && t.event.group(groupName(event)),
     paused_ms > 0 && t.event.pausedFor(formatDuration(paused_ms)),
     ...changes.map(changeText),
     // Without ACL users, every client is the user "default", so that name says nothing.
     user && user !== "default" && t.event.by(user),
+    inferred && t.event.inferred,
   ];
   return parts.filter(Boolean).join(" · ");
 }
 
-export function Events({ history: { data } }) {
+/** Says why there are no events to show. */
+function noEventsText({ data, error }) {
+  if (!data) return error?.status ? error.message : t.loading;
+  return ["off", "no_match"].includes(data.recording) ? t.eventsNotRecorded : t.noEvents;
+}
+
+export function Events({ history }) {
+  const { data, stale } = history;
   const events = (data?.events ?? []).map((event, index) => ({ ...event, index })).reverse();
   const when = ({ time_ms }) => (
     <>
-      {formatTime(time_ms)} <span class="muted">{t.ago(formatDuration(data.now_ms - time_ms))}</span>
+      {formatTime(time_ms)} {!stale && <span class="muted">{t.ago(formatDuration(data.now_ms - time_ms))}</span>}
     </>
   );
   const columns = [
@@ -148,14 +183,18 @@ export function Events({ history: { data } }) {
     { label: t.eventType, kind: "medium", cell: eventType },
     { label: t.details, kind: "full text", cell: eventText },
   ];
+  const omitted = Object.entries(data?.omitted_events ?? {}).map(([type, n]) => [t.eventTypes[type] ?? type, n]);
+  const notes = [omitted.length > 0 && t.omittedEvents(omitted), data && !data.all_events && t.someEvents].filter(
+    Boolean,
+  );
   return (
     <Card title={t.events}>
       {events.length > 0 ? (
         <Table columns={columns} rows={events} rowKey="index" pageSize={5} />
       ) : (
-        <Empty>{data ? t.noEvents : t.loading}</Empty>
+        <Empty>{noEventsText(history)}</Empty>
       )}
-      {data && !data.all_events && <footer>{t.someEvents}</footer>}
+      {notes.length > 0 && <footer>{notes.join(t.sentenceGap)}</footer>}
     </Card>
   );
 }
