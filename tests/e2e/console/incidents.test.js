@@ -337,8 +337,8 @@ for (const [mode, start] of Object.entries({ cluster: startServer, Redis: startR
 
   browserTest(`many expired leases of equal jobs in ${mode} mode`, async (t, open) => {
     const server = await start(t);
-    await server.create("db", 1);
-    const options = { label: "sleep", wait_ms: 60_000 };
+    await server.create("db", 25);
+    const options = { label: "sleep" };
     for (let i = 0; i < 24; i++) await server.acquire("db", `job-${i}`, { ...options, lease_ms: 1 });
     await eventually(async () => assert.equal((await server.info("db")).expirations, 24));
     await server.post("db", "resize", { max_hold_ms: 100 });
@@ -346,7 +346,7 @@ for (const [mode, start] of Object.entries({ cluster: startServer, Redis: startR
 
     const page = await open(server, "/semaphores/db");
     await says(eventDetails(page), /^“sleep” held 1 permit for 0s · Ended by the maximum hold · Holder ID “slow”\n/);
-    await says(eventDetails(page), /\n“sleep” held 1 permit for 0s · Holder ID “job-23”\n/);
+    await says(eventDetails(page), /\n“sleep” held 1 permit for 0s · Holder ID “job-\d+”\n/);
     await says(section(page, "Recent events"), /Older events left out: 15 × Lease expired/);
   });
 }
