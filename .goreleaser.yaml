@@ -36,6 +36,8 @@ archives:
       - CHANGELOG.md
       - {src: .cache/release/completions/*, dst: completions}
       - {src: .cache/release/man/*, dst: man}
+      - {src: deploy/prometheus/alerts.yaml, dst: monitoring/alerts.yaml}
+      - {src: deploy/grafana/dashboard.json, dst: monitoring/dashboard.json}
 
 nfpms:
   - formats: [deb, rpm]
@@ -49,6 +51,8 @@ nfpms:
       - {src: deploy/systemd/semserver-backup.service, dst: /usr/lib/systemd/system/semserver-backup.service}
       - {src: deploy/systemd/semserver-backup.timer, dst: /usr/lib/systemd/system/semserver-backup.timer}
       - {src: deploy/systemd/semserver.yaml, dst: /etc/semserver/semserver.yaml, type: config|noreplace}
+      - {src: deploy/prometheus/alerts.yaml, dst: /usr/share/semserver/alerts.yaml}
+      - {src: deploy/grafana/dashboard.json, dst: /usr/share/semserver/dashboard.json}
       - {src: LICENSE, dst: /usr/share/doc/semserver/copyright}
       - {src: THIRD_PARTY_NOTICES, dst: /usr/share/doc/semserver/THIRD_PARTY_NOTICES}
       - {src: .cache/release/man/*, dst: /usr/share/man/man1/}

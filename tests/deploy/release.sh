@@ -76,6 +76,18 @@ check_notices() {
   done
 }
 
+check_monitoring_files() {
+  local source file
+  for source in deploy/prometheus/alerts.yaml deploy/grafana/dashboard.json; do
+    for file in "$dist"/github/*.tar.gz; do
+      tar --extract --to-stdout --file "$file" "monitoring/${source##*/}" | cmp "$root/$source"
+    done
+    for file in "$dist"/github/*.deb; do
+      dpkg-deb --fsys-tarfile "$file" | tar --extract --to-stdout "./usr/share/semserver/${source##*/}" | cmp "$root/$source"
+    done
+  done
+}
+
 # check_page COMMAND checks the README on stdin, which a registry shows as the package's page.
 check_page() {
   local page
@@ -201,6 +213,7 @@ use_java_from_clone() {
 tools/release-build "v$version"
 in_project files check_files
 in_project notices check_notices
+in_project monitoring check_monitoring_files
 in_project server start_server
 in_project wheel use_python "$dist/pypi/semserver-$python_version-py3-none-any.whl"
 in_project sdist use_python "$dist/pypi/semserver-$python_version.tar.gz"
