@@ -20,17 +20,15 @@ var readmeBlocks = []struct {
 }{
 	{begins: "make demo", kind: docpage.Skip}, // .ci/run runs both commands
 	{begins: "make run", kind: docpage.Serves, directives: map[string]string{"serves": "7360"}},
-	{begins: "$ redis-cli -p 7360 SEM.ACQUIRE"},
 	{begins: "$ export PATH", directives: map[string]string{"retry": "", "varies": "1s"}},
-	{begins: "sem, err := client.New", directives: map[string]string{"prints": "api 1/5"}},
 	{
 		begins:     "import semserver",
 		prepare:    "python3 -m venv .venv\nsource .venv/bin/activate\npip install ./sdk/python",
 		directives: map[string]string{"prints": "api 1/5"},
 	},
-	{begins: "docker build", kind: docpage.Skip}, // tests/deploy/image.sh builds and runs the image without Docker
-	{begins: "for i in 1 2 3", prepare: "wait\nstop 7360", directives: map[string]string{"prints": "granted"}},
-	{begins: "bin/semserver --redis", prepare: "start_redis", kind: docpage.Serves, directives: map[string]string{"serves": "7360"}},
+	{begins: "$ redis-cli -p 7360 SEM.ACQUIRE"},
+	{begins: "for i in 1 2 3", directives: map[string]string{"prints": "granted"}},
+	{begins: "bin/semserver --redis", prepare: "wait\nstart_redis", kind: docpage.Serves, directives: map[string]string{"serves": "7360"}},
 	{begins: "$ redis-cli -p 7360 SEM.CREATE", directives: map[string]string{"retry": ""}},
 }
 
