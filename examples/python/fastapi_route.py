@@ -16,9 +16,10 @@ from collections.abc import AsyncIterator
 from contextlib import suppress
 
 import anyio
-import semserver
 from fastapi import Depends, FastAPI, HTTPException, Request
 from fastapi.responses import JSONResponse, StreamingResponse
+
+import semserver
 
 app = FastAPI()
 client = semserver.Client(retry_timeout=3)
@@ -30,7 +31,7 @@ async def stream_model(prompt: str) -> AsyncIterator[str]:
 
 
 async def cancel_on_hang_up(request: Request, scope: anyio.CancelScope) -> None:
-    """FastAPI does not cancel the request of a caller who has left. It would take a permit for work that nobody reads."""
+    """FastAPI does not cancel the request of a caller who has left, so that would take a permit for nothing."""
     while (await request.receive())["type"] != "http.disconnect":
         pass
     scope.cancel()

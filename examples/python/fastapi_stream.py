@@ -13,9 +13,10 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from typing import Annotated
 
-import semserver
 from fastapi import Depends, FastAPI
 from fastapi.responses import StreamingResponse
+
+import semserver
 
 app = FastAPI()
 
