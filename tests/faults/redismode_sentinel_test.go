@@ -52,21 +52,12 @@ func TestRedisModeDocumentedFailoverLosesNothing(t *testing.T) {
 	}
 }
 
-// runDocumentedFailover runs the script of docs/guides/redis.md with the given environment variables.
+// runDocumentedFailover runs examples/redis/failover.sh with the given environment variables.
 func runDocumentedFailover(t *testing.T, variables ...string) {
 	t.Helper()
-	doc, err := os.ReadFile("../../docs/guides/redis.md")
-	noError(t, err)
-	_, section, _ := strings.Cut(string(doc), "## Fail over safely")
-	_, script, found := strings.Cut(section, "```sh\n")
-	if !found {
-		t.Fatal("docs/guides/redis.md has no script for a failover")
-	}
-	script, _, _ = strings.Cut(script, "```")
-
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-c", script)
+	cmd := exec.CommandContext(ctx, "../../examples/redis/failover.sh")
 	cmd.Env = append(os.Environ(), variables...)
 	if output, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the script failed: %v\n%s", err, output)

@@ -10,7 +10,7 @@ import (
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-// RawClient uses the List and the ZSET of k directly, as docs/guides/redis.md describes.
+// RawClient uses the List and the ZSET of k directly, as docs/guides/raw-clients.md describes.
 type RawClient struct {
 	*resptest.Client
 	Permits string // the name of the List

@@ -390,7 +390,7 @@ func TestCorruptStateFailsOnlyItsOwnCalls(t *testing.T) {
 	a.equal(a.info(), before)
 }
 
-// docs/guides/redis.md promises these fields to operators.
+// docs/guides/raw-clients.md promises these fields to operators.
 func TestSettingsAreReadableWithHGETALL(t *testing.T) {
 	a := newFixture(t).server("a")
 	wantFields := func(want map[string]string) {

@@ -16,7 +16,7 @@
 //	throttle    the pause, the rate and the budget of a semaphore
 //	revoke      to undo a grant that no client has seen
 //	event       the end of a wait, reported to the waiter's server
-//	raw client  a program that uses the List of permits and the ZSET of holders directly; see docs/guides/redis.md
+//	raw client  a program that uses the List of permits and the ZSET of holders directly; see docs/guides/raw-clients.md
 //	audit       the consistency checks that a call runs if the last ones are a second old
 //	recovery    the time after the loss of a key in which nothing is granted or renewed; see recovery.lua
 //	admitted    a call that its server allows to do a lot of work; see work.lua

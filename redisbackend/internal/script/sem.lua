@@ -41,7 +41,7 @@ local Sem = {
 
 -- The next four lists name the sparse fields, besides those four counters.
 
--- SETTINGS are the options of SEM.CREATE, or 0 if not set. docs/guides/redis.md promises operators these names.
+-- SETTINGS are the options of SEM.CREATE, or 0 if not set. docs/guides/raw-clients.md promises operators these names.
 Sem.SETTINGS = {
   'lease_ms',
   'max_lease_ms',
