@@ -15,7 +15,7 @@ import (
 
 const module = "github.com/semserver/semserver"
 
-// stablePackages are the packages for which docs/operation/versions.md promises compatibility.
+// stablePackages are the packages for which docs/operation/install.md promises compatibility.
 var stablePackages = []string{module + "/client", module + "/semservertest"}
 
 // A type from any other package would let a patch release break the programs that use this API.

@@ -29,7 +29,7 @@
 // # Compatibility
 //
 // The calls for permits, leases and fencing tokens work unchanged with every 0.1.x. A name that is marked as unstable may
-// change in any release, together with its fields and methods. See docs/operation/versions.md.
+// change in any release, together with its fields and methods. See docs/operation/install.md.
 //
 // # Implementation
 //
