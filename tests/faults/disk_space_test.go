@@ -19,7 +19,7 @@ import (
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-// maxDataDirMiB is the formula of docs/operation/sizing.md: the log, and three snapshots of a state below 1 MiB.
+// maxDataDirMiB is the formula of docs/operation/cluster.md: the log, and three snapshots of a state below 1 MiB.
 const maxDataDirMiB = 304 + 3
 
 // checkDiskUsage fails the test if a data directory exceeds the formula. The nodes may be running.

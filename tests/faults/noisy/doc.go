@@ -4,7 +4,7 @@
 // neighbor holds a permit of another semaphore and renews it every 100 ms. The test fails if
 //
 //   - a renewal fails,
-//   - the server's peak memory exceeds its quota plus the overhead that docs/operation/sizing.md states,
+//   - the server's peak memory exceeds its quota plus the overhead that docs/operation/cluster.md states,
 //   - a renewal takes more than a second, or
 //   - a call blocks Redis for more than 150 ms, according to its SLOWLOG.
 //

@@ -69,3 +69,42 @@ has_client() { on "$1" ss --no-header --tcp state established 'sport = 7360' | g
 
 # holders_of SEMAPHORE prints the holders and their tokens. It fails if there are none.
 holders_of() { semctl holders "$1" --json | jq -c '{holder, token}' | grep .; }
+
+# await_local_nodes waits until each of the three nodes on this machine serves requests.
+await_local_nodes() {
+  local n
+  for n in 1 2 3; do
+    await semctl list --addr 127.0.0.1:740$n
+  done
+  await leader
+}
+
+# await_other_leader NODE waits until that node is unreachable, and another one leads.
+await_other_leader() {
+  await has_node "^$1 .*unreachable"
+  await leader_is_not "$1"
+}
+
+has_node() { semctl node list | matches "$1"; }
+leader_is_not() { leader | grep --invert-match "$1"; }
+
+# start_fourth_node FILE runs the command in that file on node-4, and waits until it listens for its peers.
+start_fourth_node() {
+  start_on node-4 sh "$1"
+  await listens_for_peers node-4
+}
+
+listens_for_peers() { on "$1" ss --listening --tcp --numeric | matches :7361; }
+
+await_fourth_voter() {
+  await is_ready node-4
+  await has_node 'node-4 +follower +yes'
+}
+
+# start_full_server starts a server on this machine, and adds holders to the semaphore "jobs" until they exceed --max-memory.
+start_full_server() {
+  unset SEMSERVER_ADDR SEMSERVER_PASSWORD_FILE
+  start_server --max-memory 64KiB
+  semctl create jobs 1000
+  redis-cli -p 7360 -r 500 SEM.ACQUIRE jobs LEASE 600000
+}
