@@ -14,6 +14,7 @@ start_scraped_cluster() {
   } >prometheus.yaml
   promtool check config prometheus.yaml | matches 'rules found'
   serve 9090 prometheus --config.file prometheus.yaml --storage.tsdb.path "$SCRATCH/prometheus"
+  await has_result 'count(semserver_semaphore_capacity) == 3'
 }
 
 cluster_semctl() { semctl "$@" --addr 10.0.0.1 --password-file password; }
@@ -38,4 +39,26 @@ check_that_only_matching_names_have_metrics() {
 # has_metrics NAMES succeeds if exactly these semaphores have metrics, in alphabetical order.
 has_metrics() {
   curl localhost:7362/metrics | grep ^semserver_semaphore_capacity | cut -d'"' -f2 | sort | xargs | matches "^$1\$"
+}
+
+# check_that_viewer_can_only_read FILE checks the user in that ACL file.
+check_that_viewer_can_only_read() {
+  start_server_with_user "$1"
+  semctl create jobs 1
+  curl --fail --user viewer:secret localhost:7362/v1/semaphores | matches jobs
+  as_user viewer SEM.NODE LIST | matches leader
+
+  as_user viewer SEM.RESIZE jobs 2 | matches NOPERM
+  as_user viewer SEM.ACQUIRE jobs | matches NOPERM
+  as_user viewer SEM.DELETE jobs | matches NOPERM
+  as_user viewer SEM.NODE TRANSFER | matches NOPERM
+  stop 7360
+  rm -r semserver-data
+}
+
+check_forced_release_is_logged() {
+  matches 'level=GRANT msg=granted .* permits=1 group="" waited_ms=0 replayed=false cost=1 user=default address=127' <semserver.log
+  semctl acquire deploy --holder job-2 --lease 1h
+  redis-cli -p 7360 SEM.RELEASE deploy job-2 FORCE | matches '^1$'
+  await grep 'released by force.*job-2' semserver.log
 }
