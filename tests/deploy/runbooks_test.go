@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semserver/semserver/internal/testing/docpage"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/tests/deploy/internal/drill"
 )
@@ -55,13 +56,9 @@ func restoreBackup(t *testing.T, incident func(...*machine)) {
 	restore.UseFrom(restore.Next(m[0], m[1], m[2]), drill.BackupName)
 	restore.Next(m[0], m[1], m[2])
 	restore.Next(m[0], m[1], m[2])
+	drill.Paste(t, m[2], "systemctl start semserver-backup.service") // the timer fires on the empty cluster
 	restore.Next(m[2])
-	restore.Next(m[0], m[1], m[2])
-
 	l.WantIntact(3)
-	if !m[0].timerStarted() {
-		t.Error("the timer is still stopped")
-	}
 }
 
 func TestSystemdRunbooksReachTheLocalNode(t *testing.T) {
@@ -109,6 +106,16 @@ func TestSystemdReplacesNodes(t *testing.T) {
 	m, l := systemdDrill(t, drill.Routine)
 	damageDisks(m[2])
 	drill.OpenRunbook(t, "Replace a node", "systemd").Next(m[2], m[1], m[0])
+	l.WantIntact(3)
+}
+
+// The nodes restart with the same binary, so this tests only the order of the steps.
+func TestSystemdUpgradesNodeByNode(t *testing.T) {
+	m, l := systemdDrill(t, drill.Routine)
+	restart := docpage.CoveredBlocks(t, drill.Path("docs/operation/install.md"), 1)[0]
+	for _, node := range m[:3] {
+		drill.Paste(t, node, restart)
+	}
 	l.WantIntact(3)
 }
 

@@ -103,8 +103,8 @@ func (m *machine) commands() []command {
 			m.start()
 		})},
 		{`systemctl reload semserver`, m.reload},
-		{`systemctl (?:start|enable --now) semserver-backup\.timer`, do(func() { m.setTimer(true) })},
-		{`systemctl (?:stop|disable --now) semserver-backup\.timer`, do(func() { m.setTimer(false) })},
+		{`systemctl enable --now semserver-backup\.timer`, do(func() { m.setTimer(true) })},
+		{`systemctl disable --now semserver-backup\.timer`, do(func() { m.setTimer(false) })},
 		{`systemctl start (semserver-backup\.service)`, func(args []string, _ []byte) (string, error) {
 			c, argv := m.service(args[0])
 			return drill.Output(c.command(argv[0], argv[1:]...))

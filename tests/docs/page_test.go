@@ -19,9 +19,14 @@ const index = "docs/README.md"
 
 // testedElsewhere are the pages that this package does not run.
 var testedElsewhere = []string{
-	"docs/operation/runbooks.md",         // the drills in tests/deploy run it
 	"docs/reference/semctl-reference.md", // generated from the help of semctl
 }
+
+// runbooks is the page whose blocks, from drillsHeading on, are run by the drills in tests/deploy.
+const (
+	runbooks      = "docs/operation/runbooks.md"
+	drillsHeading = "\n## Before you start\n"
+)
 
 // page is a Markdown file.
 type page struct {
@@ -55,6 +60,11 @@ func readPages(t *testing.T) []page {
 		blocks := docpage.Read(t, root+path)
 		if path == readme {
 			blocks = withReadmeDirectives(t, blocks)
+		}
+		if path == runbooks {
+			before, _, _ := strings.Cut(readFile(t, root+path), drillsHeading)
+			lastLine := strings.Count(before, "\n")
+			blocks = slices.DeleteFunc(blocks, func(b docpage.Block) bool { return b.Line > lastLine })
 		}
 		if len(blocks) > 0 {
 			pages = append(pages, page{path: path, blocks: blocks})
