@@ -27,7 +27,7 @@ const (
 //
 // The first copy can still arrive after the second has succeeded, for example when a frozen server resumes. By then, the
 // caller may have made a later change. So a command counts as idempotent only if it names what it applies to, such as a
-// fencing token, or if docs/reference/commands.md says what its late copy does.
+// fencing token, or if docs/reference/rules.md says what its late copy does.
 type effect int
 
 const (

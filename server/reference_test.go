@@ -3,8 +3,10 @@ package server
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -58,27 +60,38 @@ func TestEverySemaphoreCommandHasAnExample(t *testing.T) {
 
 // referenceParts returns the Markdown of each generated part, by the name in its marker.
 func referenceParts() map[string]string {
-	parts := map[string]string{
-		"semaphore commands": "| Command | Description |\n|---|---|\n",
-		"redis commands":     "| Command | Description | ACL |\n|---|---|---|\n",
-	}
+	parts := map[string]string{}
+	var links []string
+	redisCommands := map[string][]string{} // by their ACL categories
 	for _, c := range command.Runnable(newCommandTable().All()) {
-		categories := "`" + strings.Join(c.Categories(), " ") + "`"
-		if c.Has(command.NoAuth | command.NoACL) {
-			categories = "Always allowed"
-		}
-		if c.Group() != "semaphore" {
-			parts["redis commands"] += fmt.Sprintf("| `%s` | %s | %s |\n", strings.ReplaceAll(c.Syntax(), "|", `\|`), c.Summary, categories)
-			continue
-		}
-
 		name := referenceName(c)
-		anchor := strings.NewReplacer(".", "", " ", "-").Replace(strings.ToLower(name))
-		firstSentence, _, _ := strings.Cut(strings.TrimSuffix(c.Summary, "."), ". ")
-		parts["semaphore commands"] += fmt.Sprintf("| [`%s`](#%s) | %s. |\n", name, anchor, firstSentence)
-		parts[name] = fmt.Sprintf("### %s\n\n`%s`\n\n%s\n\n- Reply: %s\n- ACL: %s\n", name, c.Syntax(), c.Summary, c.Reply, categories)
+		acl := referenceACL(c)
+		if c.Group() == "semaphore" {
+			parts[name] = fmt.Sprintf("### %s\n\n`%s`\n\n%s\n\nReply: %s\n\nACL: %s\n", name, c.Syntax(), c.Summary, c.Reply, acl)
+			anchor := strings.NewReplacer(".", "", " ", "-").Replace(strings.ToLower(name))
+			links = append(links, fmt.Sprintf("[`%s`](#%s)", name, anchor))
+		} else {
+			redisCommands[acl] = append(redisCommands[acl], "`"+name+"`")
+		}
 	}
+
+	parts["index"] = strings.Join(links, ",\n") + "\n"
+
+	table := "| ACL | Commands |\n|---|---|\n"
+	for _, acl := range slices.Sorted(maps.Keys(redisCommands)) {
+		table += fmt.Sprintf("| %s | %s |\n", acl, strings.Join(redisCommands[acl], ", "))
+	}
+	parts["redis commands"] = table
 	return parts
+}
+
+// referenceACL returns a command's ACL categories. It leaves out @semaphore, which the page names once.
+func referenceACL(c *command.Spec) string {
+	if c.Has(command.NoAuth | command.NoACL) {
+		return "Always allowed"
+	}
+	categories := strings.Join(c.Categories(), " ")
+	return "`" + strings.TrimSuffix(categories, " @semaphore") + "`"
 }
 
 // referenceName returns a command's name as users type it, such as "SEM.NODE LIST".
