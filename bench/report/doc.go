@@ -31,5 +31,7 @@
 //	lines NAME TITLE X Y FIGURES      a chart with one line per system, on logarithmic axes with these labels
 //
 // A template must not state a result in its own words. It computes the number, and asks "overlap" before it names a
-// winner. After changing a template, run "make bench ARGS='-publish -only none'".
+// winner. The exception is 80-single-runs.tmpl, whose figures no measurement repeats.
+//
+// After changing a template, run "make bench ARGS='-publish -only none'".
 package report

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -38,6 +39,11 @@ func (f Figure) WithSpread() string {
 	}
 	return fmt.Sprintf("%s (%s–%s)", f, Number(f.Min()), Number(f.Max()))
 }
+
+func (f Figure) isRival() bool { return !strings.HasPrefix(f.System, "semserver") }
+
+// moreIsBetter is true for a rate. For everything else, less is better.
+func (f Figure) moreIsBetter() bool { return strings.HasSuffix(f.Unit, "/s") }
 
 // overlap reports whether the spreads of two figures overlap. If so, their difference may be noise.
 func overlap(a, b Figure) bool { return a.Min() <= b.Max() && b.Min() <= a.Max() }
@@ -110,12 +116,33 @@ func (fs Figures) Without(terms ...any) Figures {
 	return slices.DeleteFunc(slices.Clone(fs), func(f Figure) bool { return slices.ContainsFunc(terms, f.matches) })
 }
 
+// BestRivals returns the figures of semserver, and of the rivals only the best one for each load, unit and X.
+func (fs Figures) BestRivals() Figures {
+	return slices.DeleteFunc(slices.Clone(fs), func(f Figure) bool {
+		if !f.isRival() {
+			return false
+		}
+		best := fs.Pick(f.Load, f.Unit, f.X).bestRival()
+		return f.System != best.System
+	})
+}
+
+// bestRival returns the rival's figure with the best median. Of equal ones, it returns the first. There must be a rival.
+func (fs Figures) bestRival() Figure {
+	rivals := slices.DeleteFunc(slices.Clone(fs), func(f Figure) bool { return !f.isRival() })
+	byMedian := func(a, b Figure) int { return cmp.Compare(a.Median(), b.Median()) }
+	if rivals[0].moreIsBetter() {
+		return slices.MaxFunc(rivals, byMedian)
+	}
+	return slices.MinFunc(rivals, byMedian)
+}
+
 // Losses returns a Markdown row for each figure of a rival that is ahead of one of the systems. The row has the load,
 // the unit, the rival, and a ratio for each system, which is below 1 if the rival is ahead.
 func (fs Figures) Losses(systems ...string) string {
 	var rows strings.Builder
 	for _, rival := range fs {
-		if strings.HasPrefix(rival.System, "semserver") {
+		if !rival.isRival() {
 			continue
 		}
 		load := rival.Load
@@ -149,9 +176,9 @@ func (fs Figures) Losses(systems ...string) string {
 	return rows.String()
 }
 
-// advantage returns how many times better a is than b. More is better for a rate, and less for everything else.
+// advantage returns how many times better a is than b.
 func advantage(a, b Figure) float64 {
-	if strings.HasSuffix(a.Unit, "/s") {
+	if a.moreIsBetter() {
 		return Ratio(a, b)
 	}
 	return Ratio(b, a)

@@ -128,3 +128,19 @@ func TestLossesKnowTheSpreadAndWhichWayIsBetter(t *testing.T) {
 		}
 	}
 }
+
+func TestBestRivalsKeepsOneRivalForEachLoadAndUnit(t *testing.T) {
+	figures := Figures{
+		{Load: "light", System: "semserver", Unit: "grants/s", Rounds: []float64{9}},
+		{Load: "light", System: "slow", Unit: "grants/s", Rounds: []float64{1}},
+		{Load: "light", System: "fast", Unit: "grants/s", Rounds: []float64{2}},
+		{Load: "light", System: "as fast", Unit: "grants/s", Rounds: []float64{2}},
+		{Load: "light", System: "slow", Unit: "median ms", Rounds: []float64{4}},
+		{Load: "light", System: "fast", Unit: "median ms", Rounds: []float64{3}},
+		{Load: "heavy", System: "slow", Unit: "grants/s", Rounds: []float64{1}},
+	}
+	want := Figures{figures[0], figures[2], figures[5], figures[6]}
+	if got := figures.BestRivals(); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %#v, want %#v", got, want)
+	}
+}

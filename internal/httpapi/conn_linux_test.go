@@ -27,7 +27,7 @@ func (l tappedListener) Accept() (net.Conn, error) {
 }
 
 func TestKernelHoldsLittleForAClientThatDoesNotRead(t *testing.T) {
-	const planned = 140 << 10 // for one connection, in docs/operation/sizing.md
+	const planned = 140 << 10 // for one connection, in docs/concepts/performance.md
 
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
