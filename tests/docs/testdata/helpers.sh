@@ -78,6 +78,20 @@ stop() {
 # start_redis starts an empty Redis on its default port.
 start_redis() { serve 6379 redis-server --save ''; }
 
+# start_postgres starts an empty PostgreSQL, and points the clients at it.
+start_postgres() {
+  local as_nobody=(unshare --map-user=nobody) # PostgreSQL refuses to run as root
+  local dir
+  for dir in /usr/lib/postgresql/*/bin; do
+    PATH+=:$dir # Debian keeps the programs out of the PATH
+  done
+  export PGHOST=127.0.0.1 PGUSER=postgres PGDATA=$SCRATCH/postgres
+
+  "${as_nobody[@]}" initdb --username=postgres --auth=trust --no-locale --encoding=UTF8 --no-sync
+  serve 5432 "${as_nobody[@]}" postgres --unix_socket_directories= --fsync=off
+  await run-sql <(echo 'SELECT 1')
+}
+
 # start_server FLAG... starts an empty semserver on the default ports.
 start_server() {
   stop 7360

@@ -15,6 +15,7 @@ import org.springframework.data.redis.connection.lettuce.LettuceClientConfigurat
 import org.springframework.data.redis.connection.lettuce.LettuceConnection;
 import org.springframework.data.redis.connection.lettuce.LettuceConnectionFactory;
 
+// Do not declare the factory as a bean, or your RedisTemplate would talk to semserver instead of Redis.
 record SemCommands(LettuceConnectionFactory factory) implements AutoCloseable {
   static SemCommands connect(RedisStandaloneConfiguration server, Duration timeout) {
     var options = LettuceClientConfiguration.builder().commandTimeout(timeout).build();

@@ -1,4 +1,5 @@
 # The example that docs/reference/clients.md links to. redis-cli prints one element per line, and an empty line for null.
+# It exits with status 0 after an error, unless you pass -e.
 # shellcheck shell=bash
 # shellcheck disable=SC2034,SC2154 # the scenario, which sources this file, sets and reads the variables
 

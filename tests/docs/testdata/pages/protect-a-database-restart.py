@@ -1,4 +1,4 @@
-"""Like clients-restart.rb, with the example for redis-py that is on the PYTHONPATH."""
+"""A job that holds a permit of "restart" until the file "finish" exists, with the example for redis-py on the PYTHONPATH."""
 
 import asyncio
 import inspect
