@@ -1,5 +1,5 @@
 # 121 pods load their caches from one database, eight at a time. Each holds a permit until it is ready.
-# docs/guides/limit-service-starts.md explains the flags.
+# docs/guides/guard-a-job.md explains the flags.
 #
 # Add semctl, a static binary, to the application's image:
 #

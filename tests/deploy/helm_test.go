@@ -209,13 +209,3 @@ func TestExampleManifestsMatchTheSchemas(t *testing.T) {
 	t.Parallel()
 	run(t, exec.Command("sh", "-c", "kubernetes-validate --strict ../../examples/kubernetes/*.yaml"))
 }
-
-// The tests in ./kubernetes run the example.
-func TestGuideQuotesTheExample(t *testing.T) {
-	t.Parallel()
-	example := readFile("../../examples/kubernetes/cache-loader.yaml")
-	quote := docpage.CoveredBlocks(t, "../../docs/guides/limit-service-starts.md", 1)[0]
-	if !strings.Contains(strings.Join(strings.Fields(example), " "), strings.Join(strings.Fields(quote), " ")) {
-		t.Errorf("the example does not contain\n%s", quote)
-	}
-}

@@ -22,11 +22,30 @@ check_crontab() {
   restart_server
 }
 
-# check_backup SCRIPT runs the script with a gzip that starts after the script has ended.
+# check_backup runs the page's pipeline as a script, with a gzip that starts after the script has ended.
 check_backup() {
+  echo 'set -euo pipefail' >backup.sh
+  grep -o '\./dump .* >copy' docs/guides/guard-a-job.md >>backup.sh
   printf '#!/bin/sh\necho rows\n' >dump
   chmod +x dump
   echo 'gzip() { sleep 2; command gzip; }; exec > >(tee log) 2>&1' >prelude
-  BASH_ENV=prelude semctl run --sem backup --capacity 1 -- timeout --foreground 1m bash "$1"
+  BASH_ENV=prelude semctl run --sem backup --capacity 1 -- timeout --foreground 1m bash backup.sh
   gunzip <dump.gz | matches '^rows$'
 }
+
+# use_redis_mode replaces the server, so that the page covers both modes.
+use_redis_mode() {
+  start_redis
+  start_server --redis redis://127.0.0.1:6379
+}
+
+# check_starts sees eight services load while two wait. In the end, all ten run, and none holds a permit.
+check_starts() {
+  await lists_starts '8 +8 +2 +[^ ]+ +capacity'
+  await has_field web-start waiters 0
+  await lists_starts '8 +0 +0 +- +-'
+  curl --fail --fail-early '127.0.0.1:[8001-8010]'
+}
+
+# lists_starts PATTERN succeeds if the columns from CAPACITY on match.
+lists_starts() { semctl list web-start | matches "^web-start +$1"; }
