@@ -226,8 +226,8 @@ func smallModel(w http.ResponseWriter, r *http.Request) {
 
 func TestProxyOfTheGuideServesAClientOnItsDefaults(t *testing.T) {
 	t.Parallel()
-	guide := strings.ReplaceAll(string(must(os.ReadFile("../../docs/guides/limit-llm-calls.md"))), "\\\n", "")
-	create := regexp.MustCompile(`semctl (create .*)`).FindStringSubmatch(guide)[1]
+	guide := strings.ReplaceAll(string(must(os.ReadFile("../../docs/guides/limit-calls.md"))), "\\\n", "")
+	create := regexp.MustCompile(`semctl (create llm .*)`).FindStringSubmatch(guide)[1]
 	flags := regexp.MustCompile(`semctl proxy --upstream \S+ (.*) &`).FindStringSubmatch(guide)[1]
 
 	upstream := httptest.NewServer(http.HandlerFunc(smallModel))

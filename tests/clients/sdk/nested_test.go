@@ -15,7 +15,7 @@ import (
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-// nestedExample says how to run a code block of docs/guides/several-limits.md. The program around it is in
+// nestedExample says how to run a code block of examples/several-limits/README.md. The program around it is in
 // testdata/nested. It runs the block four times. The work of the first three rounds ends only if it is stopped.
 type nestedExample struct {
 	start   string // how the block begins
@@ -34,7 +34,7 @@ var nestedExamples = map[string]nestedExample{
 
 // nestedProgram returns the source of the driver's example.
 func (f *fixture) nestedProgram() string {
-	guide, err := os.ReadFile("../../../docs/guides/several-limits.md")
+	guide, err := os.ReadFile("../../../examples/several-limits/README.md")
 	f.must(err)
 	template, err := os.ReadFile("testdata/nested/" + f.driver.name + ".tmpl")
 	f.must(err)

@@ -1,8 +1,7 @@
-"""Checks that the code of limit-llm-calls.md keeps the page's promises, with the settings that its commands have made."""
+"""Checks that examples/llm/gateway.py keeps its promises, with the settings that the commands of limit-calls.md have made."""
 
 import json
 import os
-import sys
 import threading
 import time
 import unittest
@@ -40,8 +39,7 @@ provider = ThreadingHTTPServer(("127.0.0.1", 0), Provider)
 threading.Thread(target=provider.serve_forever, daemon=True).start()
 os.environ.update(OPENAI_API_KEY="none", OPENAI_BASE_URL=f"http://127.0.0.1:{provider.server_port}")
 
-sys.path.insert(0, ".")  # the page's files
-import gateway
+import gateway  # creates its clients, so the variables must be set
 
 
 class Guide(unittest.TestCase):

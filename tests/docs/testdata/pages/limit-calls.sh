@@ -1,13 +1,13 @@
 # shellcheck shell=bash
-# Functions for the directives of docs/guides/limit-each-customer.md.
+# Functions for the directives of docs/guides/limit-calls.md.
 
 # check_advice_for_a_rate runs a copy of tasks.py with the options that the page advises for a rate. If each of acme's
 # jobs waited for a second, its backlog would keep the three free workers from globex for 80 seconds.
 check_advice_for_a_rate() {
   local options
   # shellcheck disable=SC2016 # the backticks are Markdown
-  options=$(sed -n 's/.*has a rate, use `\([^`]*\)`.*/\1/p' docs/guides/limit-each-customer.md)
-  sed -e "s/wait=0/$options/" -e 's/"exports"/"rated"/' -e 's|:6379|:6379/1|' tasks.py >rated.py
+  options=$(sed -n 's/.*has a rate, use `\([^`]*\)`.*/\1/p' docs/guides/limit-calls.md)
+  sed -e "s/wait=0/$options/" -e 's/"exports"/"rated"/' -e 's|:6379|:6379/1|' examples/celery/tasks.py >rated.py
   semctl create rated 50 --group-limit 5 --rate 10/1s
 
   ( # a subshell keeps $! for the page
@@ -17,3 +17,16 @@ check_advice_for_a_rate() {
     await has_field rated in_use 6
   )
 }
+
+await_model() {
+  await listening 8000
+  await listening 8080
+}
+
+# check_the_larger_budget makes two more calls, of which the default budget would refuse the second.
+check_the_larger_budget() {
+  ask acme
+  ask acme | matches usage
+}
+
+check_gateway() { PYTHONPATH=examples/llm python3 "$TESTDATA/pages/limit-calls.py"; }
