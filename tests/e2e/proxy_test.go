@@ -153,7 +153,7 @@ func TestProxyKeepsItsLimitsInAnOverload(t *testing.T) {
 		bodyBytes     = 400_000
 		callerTimeout = 200 * time.Millisecond
 		bufferBytes   = 16 << 20               // too little for all callers, so that some get 429
-		maxMemory     = 3*bufferBytes + 30<<20 // as docs/reference/proxy.md states
+		maxMemory     = 3*bufferBytes + 30<<20 // as docs/guides/limit-http.md states
 	)
 	duration := time.Duration(testutil.EnvUint(t, "OVERLOAD_SECONDS", 3)) * time.Second
 	work := min(4*time.Second, duration/3)
@@ -220,7 +220,7 @@ func TestProxyKeepsItsMemoryLimitIfTheUpstreamDoesNotRead(t *testing.T) {
 	t.Parallel()
 	const (
 		callers   = 100
-		maxMemory = 222 << 20 // as docs/reference/proxy.md states
+		maxMemory = 222 << 20 // as docs/guides/limit-http.md states
 	)
 	upstream := must(net.Listen("tcp", "127.0.0.1:0")) // the kernel accepts the connections
 	t.Cleanup(func() { upstream.Close() })
