@@ -1,5 +1,6 @@
 // Package fencing tests the SQL of docs/guides/fencing.md on a real PostgreSQL and a real MariaDB. It reads that SQL from
-// the guide. It is a module of its own, so that the server does not depend on their drivers.
+// the guide and from examples/fencing/mysql.sql.
+// It is a module of its own, so that the server does not depend on their drivers.
 //
 //	make fencing FOR=30s
 //

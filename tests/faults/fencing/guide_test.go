@@ -18,6 +18,16 @@ func readGuide(t *testing.T) string {
 	return string(guide)
 }
 
+// mariaDBScript returns the script that the guide links to. It creates the tables and the check.
+func mariaDBScript(t *testing.T) string {
+	t.Helper()
+	script, err := os.ReadFile("examples/fencing/mysql.sql")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(script)
+}
+
 // guideSQL returns the guide's block of SQL that begins with this comment.
 func guideSQL(t *testing.T, comment string) string {
 	t.Helper()

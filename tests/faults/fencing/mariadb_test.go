@@ -57,15 +57,15 @@ func startMariaDB(t *testing.T) server {
 
 func (m *mariaDB) setUp(t *testing.T) database {
 	t.Helper()
-	return m.setUpWith(t, guideSQL(t, "Once for each database"+inMariaDB))
+	return m.setUpWith(t, mariaDBScript(t))
 }
 
-// setUpWith is like setUp, but takes the SQL that creates the table "fence" and the check.
+// setUpWith is like setUp, but takes the SQL that creates the tables and the check.
 func (m *mariaDB) setUpWith(t *testing.T, fence string) database {
 	t.Helper()
 	m.databases++
 	name := fmt.Sprint("database", m.databases)
-	script := fmt.Sprintf("CREATE DATABASE %[1]s;\nUSE %[1]s;\n", name) + fence + guideSQL(t, "Once for each semaphore"+inMariaDB)
+	script := fmt.Sprintf("CREATE DATABASE %[1]s;\nUSE %[1]s;\n", name) + fence
 
 	// DELIMITER is a command of this client, which a driver would not understand.
 	client := exec.Command("mariadb", "--no-defaults", "--socket="+m.socket, "--user=root")

@@ -152,7 +152,7 @@ func TestClaimsAboutMariaDB(t *testing.T) {
 	})
 
 	// In these cases, a stale holder overlooks the error of its check, writes item 2, and commits.
-	fence := guideSQL(t, "Once for each database"+inMariaDB)
+	fence := mariaDBScript(t)
 	withoutHandler := regexp.MustCompile(`(?s)DECLARE EXIT HANDLER.*?END;`).ReplaceAllString(fence, "")
 	for _, c := range []struct {
 		name   string
