@@ -4,7 +4,7 @@
 # start_node_1 starts a cluster of one node that can get more, and waits until it is ready.
 start_node_1() {
   start_server --node-id n1 --peer-listen 127.0.0.1:7361 --bootstrap-expect 1
-  until redis-cli -e -p 7360 SEM.PING; do sleep 0.1; done
+  await command redis-cli -e -p 7360 SEM.PING
 }
 
 # start_node_2 starts an empty node that waits to be added.
