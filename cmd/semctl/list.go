@@ -22,7 +22,7 @@ func newListCommand(a *app) *cobra.Command {
 		Short: "List semaphores, and why their requests wait",
 		Long: `List all semaphores, or those whose names match a glob pattern.
 
-WAIT REASON also names what stops all grants while nobody waits, such as a pause.`,
+WAIT REASON also names a pause or another obstacle while nobody waits.`,
 		Example:           "  semctl list 'customer:*'",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
