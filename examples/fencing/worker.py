@@ -4,14 +4,16 @@ It needs our Python library and `pip install 'psycopg[binary]'`, and finds Postg
 """
 
 import sys
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 import psycopg
+
 import semserver
 
 
 @contextmanager
-def fenced_transaction(db, permit):
+def fenced_transaction(db: psycopg.Connection, permit: semserver.Permit) -> Iterator[None]:
     with db.transaction():
         db.execute("SET LOCAL idle_in_transaction_session_timeout = '3s'")
         db.execute("SELECT check_token(%s, %s, %s)", (permit.name, [permit.slot], permit.token))
@@ -21,7 +23,7 @@ def fenced_transaction(db, permit):
 try:
     with psycopg.connect(autocommit=True) as db, semserver.permit("report", capacity=3) as permit:
         with fenced_transaction(db, permit):
-            (items,) = db.execute("SELECT items FROM report WHERE slot = %s", (permit.slot,)).fetchone()
+            [(items,)] = db.execute("SELECT items FROM report WHERE slot = %s", (permit.slot,)).fetchall()
 
         items.append(int(input("Next item: ")))  # stands for your work
 

@@ -10,7 +10,8 @@ if redis.call('ZREM', KEYS[2], ARGV[1]) == 1 then
   redis.call('RPUSH', KEYS[1], 'permit')
 end"""
 r = redis.Redis()
-free, held = "sem:db:permits", "sem:db:holders"
+free = "sem:db:permits"
+held = "sem:db:holders"
 holder = uuid.uuid4().hex
 
 if not r.brpop(free, timeout=3):

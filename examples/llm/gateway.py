@@ -8,13 +8,15 @@ of all your processes, for at most a minute. A call that gets no permit in time 
 """
 
 import openai
+from openai.types.chat import ChatCompletion
+
 import semserver
 
 client = semserver.Client()
 provider = openai.OpenAI(max_retries=0)  # its own retries would ignore the rate and the pause
 
 
-def complete(customer, prompt, max_tokens=4000, wait=30):
+def complete(customer: str, prompt: str, max_tokens: int = 4000, wait: float = 30) -> ChatCompletion:
     estimate = len(prompt) // 4 + max_tokens
     with client.permit("llm", group=customer, cost=estimate, wait=wait) as permit:
         try:
@@ -24,15 +26,16 @@ def complete(customer, prompt, max_tokens=4000, wait=30):
         except openai.APIError as error:
             permit.settle(0)
             if isinstance(error, openai.RateLimitError):
-                client.pause("llm", seconds_to_pause(error.response))
+                client.pause("llm", seconds_to_pause(error))
             raise
-        permit.settle(reply.usage.total_tokens)
+        if reply.usage is not None:  # otherwise the estimate stands
+            permit.settle(reply.usage.total_tokens)
         return reply
 
 
-def seconds_to_pause(response):
+def seconds_to_pause(error: openai.RateLimitError) -> float:
     try:
-        seconds = float(response.headers["retry-after"])
+        seconds = float(error.response.headers["retry-after"])
     except (KeyError, ValueError):  # no header, or a date
         return 5
     return min(max(seconds, 1), 60)  # a pause of 0 would resume

@@ -18,9 +18,15 @@ const runExport = (write: () => Promise<void>) => sem.withPermit("exports", { gr
 
 test("refusal", async () => {
   await server.refuse("exports");
-  await assert.rejects(runExport(async () => {}), NoPermitError);
+  await assert.rejects(
+    runExport(async () => {}),
+    NoPermitError,
+  );
 });
 
 test("lost permit", async () => {
-  await assert.rejects(runExport(() => server.revoke("exports")), PermitLostError);
+  await assert.rejects(
+    runExport(() => server.revoke("exports")),
+    PermitLostError,
+  );
 });
