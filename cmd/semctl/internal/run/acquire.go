@@ -298,8 +298,7 @@ func (q queueState) text(waited, limit time.Duration) string {
 
 	var holders []string
 	for _, h := range q.holders {
-		holders = append(holders,
-			fmt.Sprintf("%s (%s) for %s", termtext.Quote(h.Holder), termtext.Quote(h.Label), termtext.FormatDuration(h.Held)))
+		holders = append(holders, describeHolder(h))
 	}
 	if len(holders) > 0 {
 		text += "; held by " + strings.Join(holders, ", ")
@@ -308,4 +307,11 @@ func (q queueState) text(waited, limit time.Duration) string {
 		text += fmt.Sprintf(" and %d more", q.info.Holders-shownHolders)
 	}
 	return text
+}
+
+func describeHolder(h client.HolderInfo) string {
+	if h.Token == 0 {
+		return termtext.Quote(h.Holder) // a raw client has no label, and its age is unknown
+	}
+	return fmt.Sprintf("%s (%s) for %s", termtext.Quote(h.Holder), termtext.Quote(h.Label), termtext.FormatDuration(h.Held))
 }

@@ -64,6 +64,9 @@ func (l HoldLimit) Holders(ctx context.Context) ([]client.HolderInfo, error) {
 		if err != nil {
 			return nil, err
 		}
+		if h.Token == 0 {
+			continue // a raw client sets its own lease, and its age is unknown
+		}
 		if h.Remaining > l.MaxHold-h.Held { // a sum could overflow
 			holders = append(holders, h)
 		}
