@@ -364,8 +364,11 @@ func (opts *proxyOptions) openListeners(ctx context.Context, logger *slog.Logger
 	return listener, monitor, nil
 }
 
-// withoutSecrets describes a value of --exempt for an error. It leaves out a query, and all of a URL but its scheme.
+// withoutSecrets describes a value of --exempt for an error. It leaves out a login, a query, and all of a URL but its scheme.
 func withoutSecrets(path string) string {
+	if strings.Contains(path, "@") {
+		return "...@..." // a password can contain the separators below
+	}
 	for _, separator := range []string{"?", "://"} {
 		if before, _, found := strings.Cut(path, separator); found {
 			path = before + separator + "..."
