@@ -20,8 +20,9 @@ setting off.
 Clients can state a capacity when they acquire. Once you set one here, the
 server ignores theirs until you delete the semaphore, and with it its settings.
 
-Shrinking never revokes permits: new grants wait until enough are released.
-Capacity 0 pauses the semaphore and keeps its queue.
+Shrinking never revokes permits: new grants wait until enough are released. But
+a waiter that needs more than the new capacity fails. Capacity 0 pauses the
+semaphore and keeps its queue.
 
 A semaphore that was created by an acquire is deleted when idle. Its first
 resize makes it permanent, unless you use --idle. --glob also keeps an idle
