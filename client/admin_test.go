@@ -147,6 +147,9 @@ func TestCommandIsRepeatedOnlyIfALateCopyIsHarmless(t *testing.T) {
 			replies:  []string{testutil.HangUp, holderPage(7)},
 			commands: []string{"SEM.HOLDERS s CURSOR 0 COUNT 2", "SEM.HOLDERS s CURSOR 0 COUNT 2"},
 		},
+		"a negative number of first holders": {
+			call: func(c *Client) error { return errOf(c.FirstHolders(t.Context(), "s", -1)) },
+		},
 		"cancel": {
 			call:     cancel,
 			replies:  []string{testutil.HangUp, one},

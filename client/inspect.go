@@ -22,7 +22,7 @@ type HolderInfo struct {
 	Slot      int64
 	Permits   int64
 	Remaining time.Duration // until the lease expires, or Forever
-	Held      time.Duration // since the grant
+	Held      time.Duration // since the grant; unknown if Token is 0, as for a raw client in Redis mode
 	Label     string        // by default the name and address of the connection
 	Group     string
 	Cost      int64 // the estimate
@@ -117,7 +117,7 @@ func (c *Client) firstHolders(ctx context.Context, name string, n, count int, op
 		cursor = next
 		count *= 2
 	}
-	return holders[:min(n, len(holders))], nil
+	return holders[:min(max(n, 0), len(holders))], nil
 }
 
 // findHolder returns the grant of one holder, and reports whether there is one.

@@ -127,6 +127,7 @@ export interface Holder {
   permits: number;
   /** The time until the lease expires, or undefined if the grant has no lease. */
   remainingMs: number | undefined;
+  /** The time since the grant. It is unknown if `token` is 0, as for a raw client in Redis mode. */
   heldMs: number;
   label: string;
   group: string;

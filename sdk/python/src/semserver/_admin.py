@@ -113,7 +113,7 @@ class HolderInfo:
     slot: int
     permits: int
     remaining: float | None  # of the lease; None without one
-    held: float
+    held: float  # since the grant; unknown if token is 0, as for a raw client in Redis mode
     label: str
     group: str
     cost: int  # the estimate

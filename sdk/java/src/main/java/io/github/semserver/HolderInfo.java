@@ -12,7 +12,7 @@ import java.util.Optional;
  * @param slot the lowest slot, or -1 if it has none
  * @param permits how many permits it has
  * @param remaining the rest of the lease; empty if it never expires
- * @param held the time since the grant
+ * @param held the time since the grant; unknown if the token is 0, as for a raw client in Redis mode
  * @param label the request's label, or else the client's address
  * @param group the tenant, or an empty string
  * @param cost the estimated cost
