@@ -20,7 +20,8 @@ const maxCostFileBytes = 256
 // createCostFile creates the file to which the job can write its real cost. The caller must pass it to settle. It
 // returns nil if the request has no cost. It also does after a failure, which need not stop the job.
 //
-// The file gets a private directory. The job may replace it, and other users must not.
+// The file gets its own directory. The job may replace it, and other users must not. They may enter that directory, so
+// that a job can hand the file to the user to which it changes.
 func (r *Runner) createCostFile() *os.File {
 	if !r.cfg.HasCost {
 		return nil
@@ -31,6 +32,7 @@ func (r *Runner) createCostFile() *os.File {
 		r.reportUnsettled(err)
 		return nil
 	}
+	_ = os.Chmod(dir, 0o711) // most jobs do not need it
 	file, err := os.OpenFile(filepath.Join(dir, "cost"), os.O_CREATE|os.O_RDONLY, 0o600)
 	if err != nil {
 		_ = os.Remove(dir)
