@@ -17,6 +17,7 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 	"github.com/semserver/semserver/internal/backupfile"
+	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -70,9 +71,17 @@ The server checks all changes before the first is made.`,
 	flags.VarP(repeatable(opts.addFile), "file", "f", "settings `file`, or - for stdin; can be repeated")
 	flags.BoolVar(&opts.dryRun, "dry-run", false, "check and print the changes, but do not make them")
 	flags.BoolVar(&opts.exitCode, "exit-code", false, "with --dry-run, exit with status 1 if there is a difference")
-	define(flags, &opts.unlisted, "unlisted", "", nonEmpty, "also name the permanent semaphores that match this `pattern`, but are in no file")
+	define(flags, &opts.unlisted, "unlisted", "", unlistedPattern, "also name the permanent semaphores that match this `pattern`, but are in no file")
 	opts.confirm.define(cmd)
 	return cmd
+}
+
+// unlistedPattern rejects what looks like a flag. Otherwise "--unlisted --dry-run" would change the server.
+func unlistedPattern(s string) (string, error) {
+	if strings.HasPrefix(s, "-") {
+		return "", errors.New(`needs a pattern, such as '*'; write a leading "-" as "[-]"`)
+	}
+	return nonEmpty(s)
 }
 
 func (opts *applyOptions) addFile(path string) error {
@@ -159,7 +168,7 @@ func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out 
 		logEndedHolders(ctx, out, plan.HoldLimits(), true)
 		report.logSummary(plan, true)
 
-		differs := len(plan.Updates) > 0 || hasUnlisted
+		differs := len(plan.Updates) > 0 || hasUnlisted || opts.hasUnlistedGroups(plan)
 		if opts.exitCode && differs {
 			return &exitError{exitRejected, errSilent}
 		}
@@ -202,6 +211,12 @@ func (opts *applyOptions) printUnlisted(ctx context.Context, server *settings.Se
 			fmt.Sprintf("--unlisted leaves out %d with an idle time, which may come from templates", temporary))
 	}
 	return len(names) > 0, nil
+}
+
+// hasUnlistedGroups reports whether a semaphore that matches --unlisted has an override that its file does not list.
+func (opts *applyOptions) hasUnlistedGroups(plan *settings.Plan) bool {
+	pattern := glob.Compile(opts.unlisted) // without the flag it is empty, and matches no name
+	return slices.ContainsFunc(plan.Kept, func(kept settings.Kept) bool { return pattern.Match(kept.Name) })
 }
 
 func logKept(out *printer, kept settings.Kept) {
