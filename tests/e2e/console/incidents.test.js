@@ -233,6 +233,25 @@ browserTest("a permit that a raw client has taken", async (t, open) => {
   await says(why, /1 permit is missing.*the server restores them by itself/);
 });
 
+browserTest("a raw holder has no age, and no maximum hold", async (t, open) => {
+  const server = await startRedisMode(t, { flags: ["--reconcile-grace", "10m"] });
+  await server.create("db", 1);
+  await server.redis("RPOP", "sem:db:permits");
+  await server.redis("ZADD", "sem:db:holders", Date.now() + 600_000, "legacy");
+  await server.enqueue("db", "next");
+  const page = await open(server, "/semaphores/db");
+  await shows(holders(page), ["legacy"]);
+  await shows(column(section(page, "Holders"), "Held for"), ["–"]);
+  const why = section(page, "Why requests wait");
+  await says(why, /No permit is free/);
+  assert.doesNotMatch(await why.textContent(), /oldest holder/);
+
+  await button(page, "Edit settings").click();
+  await field(page, "Maximum hold").fill("1m");
+  await submit(page, "Save");
+  assert.equal((await server.info("db")).holders, 1);
+});
+
 browserTest("a full Redis", async (t, open) => {
   const server = await startRedisMode(t);
   await server.create("db", 1);

@@ -1,7 +1,7 @@
 // Finds the jobs that a change of settings would fail. The server makes such a change without asking.
 import * as api from "./api.js";
 import { t } from "./i18n.js";
-import { clientName } from "./reasons.js";
+import { clientName, hasAge } from "./reasons.js";
 
 /** The harm that a change would do. The user may still make the change. */
 export class Warning extends Error {}
@@ -88,7 +88,9 @@ async function endedHolders(semaphore, body) {
   if (semaphore.holders === 0 || maxHold === Infinity) return [];
 
   const { rows, incomplete } = await api.readAll(semaphore.path, "holders");
-  const [first, ...others] = rows.filter((row) => row.remaining_ms >= 0 && row.held_ms + row.remaining_ms > maxHold);
+  // The maximum hold does not apply to a raw holder, which has no age.
+  const expiring = rows.filter((row) => hasAge(row) && row.remaining_ms >= 0);
+  const [first, ...others] = expiring.filter((row) => row.held_ms + row.remaining_ms > maxHold);
   return [
     first && t.impact.hold(clientName(first)),
     others.length > 0 && t.impact.moreHolders(others.length),

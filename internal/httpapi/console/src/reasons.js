@@ -27,7 +27,7 @@ export const groupName = ({ group }) => group || t.defaultGroup;
 export const clientName = ({ label, holder }) => (label && !DEFAULT_LABEL.test(label) ? label : holder);
 
 /** Redis does not record when a raw holder, whose token is 0, took its permit. */
-const hasAge = ({ token }) => Number(token) !== 0;
+export const hasAge = ({ token }) => Number(token) !== 0;
 
 /** Reports whether a semaphore grants and renews nothing, because Redis has lost one of its keys. */
 export const isRecovering = ({ recovery_ms }) => recovery_ms !== 0;

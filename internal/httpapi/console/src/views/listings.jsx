@@ -4,7 +4,7 @@ import { Badge, Card, Clock, Empty, Name, Polled, Search, Usage } from "../compo
 import { largest, Table } from "../components/Table.jsx";
 import { usePoll, useRemembered, useSettled } from "../hooks.js";
 import { formatDuration, formatNumber, NONE, t } from "../i18n.js";
-import { clientName, groupName, groupReason, hasLostHolders, lockout, looksStuck } from "../reasons.js";
+import { clientName, groupName, groupReason, hasAge, hasLostHolders, lockout, looksStuck } from "../reasons.js";
 import { contains } from "../search.js";
 import { bucketWithBurst, durationText } from "../settings.js";
 import * as actions from "./actions.jsx";
@@ -103,7 +103,7 @@ const slotsText = (slots) => slots.map(({ first, last }) => (first === last ? fi
 
 function Holders({ semaphore, holders, incomplete, time, grouped, costed, may, button }) {
   function held(row) {
-    if (Number(row.token) === 0) return NONE; // Redis does not record when a raw client took its permit
+    if (!hasAge(row)) return NONE;
     const clock = <Clock since={time - row.held_ms} />;
     return looksStuck(semaphore, row) ? <Badge tone="warning">{clock}</Badge> : clock;
   }
