@@ -282,6 +282,26 @@ for (const [mode, start] of [
   });
 }
 
+browserTest("the dialogs of a group say that saving can remove the idle time", async (t, open) => {
+  const server = await startServer(t);
+  await server.acquire("db", "first", { capacity: 2, group: "acme" });
+  const page = await open(server, "/semaphores/db");
+  const note = /saving also switches off “Delete when idle for” \(now 24h\)/;
+  await button(page, "Edit acme").click();
+  await says(page.getByRole("dialog"), note);
+  await submit(page, "Cancel");
+
+  await button(page, "Add group").click();
+  await says(page.getByRole("dialog"), note);
+  await field(page, "Group").fill("globex");
+  await field(page, "Limit").fill("1");
+  await submit(page, "Save");
+  assert.equal((await server.info("db")).idle_ms, -1);
+
+  await button(page, "Edit globex").click();
+  await says(page.getByRole("dialog"), /even if you lower the limit\.Limit/);
+});
+
 browserTest("a limit for groups warns only about the waiters to which it applies", async (t, open) => {
   const server = await startServer(t, { auth: true });
   await server.create("db", 10);

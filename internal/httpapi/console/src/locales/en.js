@@ -403,6 +403,8 @@ export default {
   editHint: "An empty field switches its setting off. Holders keep their permits, even if you lower the capacity.",
   addGroup: "Add group",
   addGroupHint: "Give a group settings of its own. If it has some already, an empty field leaves them as they are.",
+  groupEndsIdle: (time) =>
+    `If a client has created this semaphore, saving also switches off “Delete when idle for” (now ${time}), so that the group’s settings last.`,
   editGroupTitle: (group) => `Settings of group ${quote(group)}`,
   editGroupHint: "An empty field restores the default. Holders keep their permits, even if you lower the limit.",
   release: "Release",

@@ -391,6 +391,8 @@ export default {
   editHint: "留空表示关闭该项。即使调低容量，已发放的许可也不会被收回。",
   addGroup: "添加分组",
   addGroupHint: "为分组单独设置配置。如果它已有配置，留空的项保持不变。",
+  groupEndsIdle: (time) =>
+    `如果此信号量由客户端创建，保存还会关闭“空闲多久后删除”（当前为 ${time}），以保留分组的配置。`,
   editGroupTitle: (group) => `分组${quote(group)}的配置`,
   editGroupHint: "留空表示恢复默认值。即使调低上限，已发放的许可也不会被收回。",
   release: "释放",

@@ -9,6 +9,7 @@ import {
   bucketText,
   changes,
   checkLeases,
+  durationText,
   GROUP_SETTINGS,
   InputError,
   merge,
@@ -123,6 +124,13 @@ const groupDefaults = (semaphore) => ({
 
 const groupHints = () => ({ ...t.settingHint, budget_burst: t.settingHint.group_budget_burst });
 
+/**
+ * The first change of a group removes the idle time of a semaphore that a client has created, which would otherwise
+ * delete that change. The API does not say who has created a semaphore.
+ */
+const withIdleNote = (hint, { idle_ms }) =>
+  idle_ms > 0 ? hint + t.sentenceGap + t.groupEndsIdle(durationText(idle_ms)) : hint;
+
 export function addGroup(semaphore) {
   const settings = GROUP_SETTINGS;
   const empty = toForm(settings, {});
@@ -130,7 +138,7 @@ export function addGroup(semaphore) {
     permission: "sem.group",
     verb: t.save,
     title: t.addGroup,
-    hint: t.addGroupHint,
+    hint: withIdleNote(t.addGroupHint, semaphore),
     wide: true,
     fields: (
       <>
@@ -165,7 +173,7 @@ export function editGroup(semaphore, group, focus) {
     permission: "sem.group",
     verb: t.save,
     title: t.editGroupTitle(groupName(group)),
-    hint: t.editGroupHint,
+    hint: withIdleNote(t.editGroupHint, semaphore),
     wide: true,
     fields: <Inputs texts={before} placeholders={groupDefaults(semaphore)} hints={groupHints()} focus={focus} />,
     async run(form, attempt) {
