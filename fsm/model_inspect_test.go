@@ -105,11 +105,6 @@ func (m *model) info(s *modelSem) *semaphore.Info {
 	}
 	for _, w := range s.queue {
 		info.OldestWait = max(info.OldestWait, time.Duration(m.now-w.enqueued)*time.Microsecond)
-		if w.priority == 0 {
-			break
-		}
-	}
-	for _, w := range s.queue {
 		if w.graceEnd != 0 {
 			info.LostNodeWaiters++
 		}
