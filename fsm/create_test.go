@@ -224,7 +224,8 @@ func TestChainLastsUntilAnotherChangeOrTheEndOfItsBatch(t *testing.T) {
 	}
 
 	first := n.info(0, "k").Revision
-	want(n.at(0, change(first, false), change(first, true), change(first, false), change(first, true)), true, true, false, true)
+	// The second pipeline is a late copy, or another sender's.
+	want(n.at(0, change(first, false), change(first, true), change(first, false), change(first, true)), true, true, false, false)
 	want(n.at(0, change(first, true)), false)
 
 	second := n.info(0, "k").Revision

@@ -177,6 +177,10 @@ func (c groupChain) expected(req *semaphore.SetGroup) int64 {
 
 // setGroup changes the override of a group. Holders keep their permits.
 func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
+	// Another pipeline begins. If this request fails, the rest of it must not continue the chain of the previous one.
+	if !req.Chained {
+		s.chain = groupChain{}
+	}
 	if err := req.CheckRanges(); err != nil {
 		return reject(err)
 	}

@@ -81,6 +81,9 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 	case semaphore.Pause:
 		return m.guarded(s, q.IfRevision, q.Duration == 0 || m.now+us(q.Duration) > s.pauseOf(q), func() semaphore.Reply { return m.pause(s, q) })
 	case semaphore.SetGroup:
+		if !q.Chained {
+			m.chainFrom, m.chainTo = 0, 0
+		}
 		expected := q.IfRevision
 		if q.Chained && expected == m.chainFrom && s.revision == m.chainTo {
 			expected = 0

@@ -165,7 +165,8 @@ type SetGroup struct {
 	IfRevision int64 // as in Resize
 
 	// Chained also accepts a revision that only SetGroup requests with the same IfRevision have raised, directly before this
-	// one and in the same atomic batch. So one revision guards a pipeline of changes, and a later copy of any of them still fails.
+	// one and in the same atomic batch. So one revision guards a pipeline of changes, and a later copy of it still fails.
+	// Its first request must not be Chained: that ends the previous chain, even if it is rejected.
 	// The sender cannot rely on that, because a pipeline can be split. It repeats the rest with the new revision.
 	Chained bool
 }
