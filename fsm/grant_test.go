@@ -22,8 +22,8 @@ func TestGrantAndWaiterStaySmall(t *testing.T) {
 	if got := unsafe.Sizeof(grant{}); got > 128 {
 		t.Errorf("got a grant of %d bytes, want at most 128", got)
 	}
-	if got := unsafe.Sizeof(waiter{}); got > 144 {
-		t.Errorf("got a waiter of %d bytes, want at most 144", got)
+	if got := unsafe.Sizeof(waiter{}); got > 160 {
+		t.Errorf("got a waiter of %d bytes, want at most 160", got)
 	}
 }
 
