@@ -94,8 +94,9 @@ func walk(path string, value reflect.Value, visit func(path string, value reflec
 		return
 	}
 	for field, fieldValue := range value.Fields() {
-		if !slices.Contains(notCompared, field.Name) {
-			walk(path+"."+field.Name, fieldValue, visit)
+		fieldPath := path + "." + field.Name
+		if !slices.Contains(notCompared, field.Name) && !slices.Contains(notCompared, fieldPath) {
+			walk(fieldPath, fieldValue, visit)
 		}
 	}
 }
@@ -118,7 +119,8 @@ type coverage map[string]bool
 var notCompared = []string{
 	"Group", "HasGroup", "Groups", "OnlyGroups", "GroupLimit", "GroupRate", "GroupBudget", // Redis mode has no groups
 	"User", "Async", "GeneratedHolder", // the library never sees them
-	"Cursor", // cursors differ between the modes
+	"Cursor",         // cursors differ between the modes
+	"Holders.Holder", // a hint, so the modes may return different rows; the transcripts check the reply
 }
 
 func (c coverage) add(request any) {
