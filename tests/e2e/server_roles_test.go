@@ -22,7 +22,8 @@ var abilities = map[string][]string{
 	"info":     {"SEM.INFO KEY"},
 	"infoAll":  {"SEM.INFO foreign"},
 	"groups":   {"SEM.GROUPS KEY"},
-	"list":     {"SEM.SCAN 0", "SEM.WAITERS KEY"},
+	"list":     {"SEM.SCAN 0"},
+	"waiters":  {"SEM.WAITERS KEY"},
 	"holders":  {"SEM.HOLDERS KEY"},
 	"create":   {"SEM.CREATE KEY 1"},
 	"pause":    {"SEM.PAUSE KEY 0"},
@@ -37,12 +38,12 @@ var abilities = map[string][]string{
 // roles says what each user in the documentation and the examples can do. It must not have any other ability.
 var roles = map[string]struct{ key, can string }{
 	"acme":     {"llm", "connect hold"},
-	"loader":   {"cache-1", "connect hold anyGroup info groups holders list create pause"},
-	"billing":  {"billing:db", "connect hold anyGroup info groups holders list create pause"},
-	"monitor":  {"jobs", "connect info infoAll groups holders list nodes"},
-	"viewer":   {"jobs", "connect info infoAll groups holders list nodes"},
+	"loader":   {"cache-1", "connect hold anyGroup info groups holders waiters list create pause"},
+	"billing":  {"billing:db", "connect hold anyGroup info groups holders waiters list create pause"},
+	"monitor":  {"jobs", "connect info infoAll groups holders waiters list nodes"},
+	"viewer":   {"jobs", "connect info infoAll groups holders waiters list nodes"},
 	"metrics":  {"jobs", "info infoAll"},
-	"ci":       {"jobs", "info infoAll groups holders create resize"},
+	"ci":       {"jobs", "info infoAll groups holders list create resize"},
 	"operator": {"jobs", "everything"},
 	"default":  {"jobs", "everything"},
 }
