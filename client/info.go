@@ -77,6 +77,7 @@ const (
 	WaitRate        WaitReason = "rate"         // the one that all groups share
 	WaitBudget      WaitReason = "budget"       // the one that all groups share; unstable
 	WaitPause       WaitReason = "pause"
+	WaitRecovery    WaitReason = "recovery" // Redis has lost a key
 )
 
 // Counters count what has happened to a semaphore since it was created.

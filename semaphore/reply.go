@@ -172,8 +172,8 @@ type Info struct {
 }
 
 // WaitReason says what keeps a request from being granted. Of the rates and budgets, only the one that lasts longest
-// counts. If several reasons remain, the order is: a pause, the group's limit, the group's rate or budget, the capacity,
-// and the semaphore's rate or budget.
+// counts. If several reasons remain, the order is: a recovery, a pause, the group's limit, the group's rate or budget,
+// the capacity, and the semaphore's rate or budget.
 type WaitReason uint8
 
 // The reasons to wait.
@@ -186,6 +186,7 @@ const (
 	WaitRate                          // the rate that all groups share
 	WaitBudget                        // the budget that all groups share
 	WaitPause
+	WaitRecovery // Redis has lost a key; see Info.Recovery
 )
 
 // String returns the name of the reason on the wire.
@@ -205,6 +206,8 @@ func (r WaitReason) String() string {
 		return "budget"
 	case WaitPause:
 		return "pause"
+	case WaitRecovery:
+		return "recovery"
 	default:
 		return "none"
 	}

@@ -720,7 +720,7 @@ components:
         own_budget: {type: integer, format: int64, description: "Likewise for budget."}
     WaitReason:
       type: string
-      description: "The limit that is in the way: capacity, group_limit, group_rate, group_budget, rate, budget or pause. Without waiters, none."
+      description: "The limit that is in the way: capacity, group_limit, group_rate, group_budget, rate, budget, pause or recovery. Without waiters, none."
     Node:
       type: object
       required: [id, label, address, role, voter, self, applied_index, reachable, version, uptime_ms, lag]

@@ -107,7 +107,10 @@ end
 
 local function call_needs_holders()
   for i = 2, #Call.runs, 2 do
-    if NEEDS_HOLDERS[Call.unpack_map(Call.runs[i]).op] then
+    local request = Call.unpack_map(Call.runs[i])
+
+    -- A client looks up one holder to learn the token for a release, and sends none if it finds nobody.
+    if NEEDS_HOLDERS[request.op] or request.only_member then
       return true
     end
   end

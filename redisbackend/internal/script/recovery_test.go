@@ -37,6 +37,46 @@ func TestLostKeyStopsGrantsUntilTheLeasesHaveEnded(t *testing.T) {
 	}
 }
 
+func TestRecoveryIsTheWaitReason(t *testing.T) {
+	a, b := setup(t, 10)
+	a.do(numbered(3, acquire)...)
+	a.raw("DEL", "k:holders")
+
+	// The loss is only suspected until a holder renews.
+	for _, next := range []semaphore.Request{semaphore.Inspect{}, semaphore.Renew{Holder: "x"}, semaphore.Pause{Duration: time.Minute}} {
+		a.do(next)
+		a.equal(a.do(acquire("refused"))[0].WaitReason, semaphore.WaitRecovery)
+		b.want("Queued", wait("w"))
+		leave := Leave{Holder: "w", Ticket: b.tickets}
+		a.equal(a.info().WaitReason, semaphore.WaitRecovery)
+		b.equal(b.do(leave)[0].WaitReason, semaphore.WaitRecovery)
+	}
+}
+
+// A server of an earlier release cannot decode an event with the reason "recovery".
+func TestCancelDuringARecoveryNamesNoReason(t *testing.T) {
+	a, b := setup(t, 2)
+	a.do(acquire("x"))
+	a.raw("DEL", "k:holders")
+	b.want("Queued", wait("w"))
+	a.want("1", semaphore.Cancel{Holder: "w"})
+	b.want("!nil")
+	b.equal(b.reply.Results[0].WaitReason, semaphore.WaitNone)
+}
+
+func TestLookupFindsALostHolder(t *testing.T) {
+	a, _ := setup(t, 10)
+	g := a.grant(acquire("x"))
+	a.raw("DEL", "k:holders")
+
+	rows := a.do(semaphore.Holders{Holder: "x", Count: 1})[0].Value.(*semaphore.HolderPage).Rows
+	if len(rows) != 1 {
+		t.Fatalf("got %v, want one holder", rows)
+	}
+	a.equal(rows[0].Token, g.Token)
+	a.want("1", semaphore.Release{Holder: "x", Token: g.Token})
+}
+
 // An operator releases each holder that is listed. The recovery then waits only for the permits in quarantine.
 func TestRecoveryListsOnlyHoldersAndKeepsTheirDetails(t *testing.T) {
 	a, _ := setup(t, 4)

@@ -366,7 +366,7 @@ func (d *decoder) info(name string) *semaphore.Info {
 	return info
 }
 
-func (d *decoder) waitReason() semaphore.WaitReason { return readName(d, semaphore.WaitPause) }
+func (d *decoder) waitReason() semaphore.WaitReason { return readName(d, semaphore.WaitRecovery) }
 
 func (d *decoder) leaseReason() semaphore.LeaseReason { return readName(d, semaphore.LeaseDeleted) }
 

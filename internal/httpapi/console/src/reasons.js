@@ -80,7 +80,7 @@ export function causes({ semaphore, holders = [], waiters = [], groups = [] }, m
   const hasOldest = mode !== "redis" || dated.length >= semaphore.holders;
   const listings = { semaphore, holders: dated, waiters, groups, hasOldest };
 
-  // The server's wait reason is then "capacity", but no change of a limit would let a request through.
+  // The server names a wait reason only if there are waiters.
   if (isRecovering(semaphore)) {
     const recovery = { key: "recovery", waiters: semaphore.waiters, ...explainRecovery(semaphore) };
     return semaphore.paused_ms > 0

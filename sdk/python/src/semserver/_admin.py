@@ -88,7 +88,7 @@ class SemaphoreInfo:
     next_expiry: float | None  # until the next lease expires
     next_start: float  # until the pause, the rate and the budget allow the next grant
     paused: float  # until the pause ends
-    wait_reason: str  # capacity, group_limit, group_rate, group_budget, rate, budget or pause; "none" without waiters
+    wait_reason: str  # as in NoPermitError; "none" without waiters
     budget_available: int  # negative in debt, and 0 without a budget
 
     lease: float | None
