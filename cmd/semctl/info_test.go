@@ -21,6 +21,19 @@ func TestInfoSaysWhatEndsARecovery(t *testing.T) {
 	}
 }
 
+func TestLostHoldersAreNotShownAsZero(t *testing.T) {
+	for want, info := range map[int]client.Info{
+		2: {Recovery: time.Minute, Missing: 3},
+		0: {Recovery: time.Minute, Holders: 3, Usage: client.Usage{InUse: 3}},
+	} {
+		for _, got := range []string{formatInfo(info, false), formatTable(semaphoreRow(info))} {
+			if strings.Count(got, "unknown") != want || strings.Contains(got, "missing") {
+				t.Errorf("got %q, want %d unknown counts and no missing permits", got, want)
+			}
+		}
+	}
+}
+
 func TestUnknownAgesAreNotShownAsZero(t *testing.T) {
 	info := client.Info{Waiters: 2000, OldestWait: -time.Millisecond}
 	for _, got := range []string{

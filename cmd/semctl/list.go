@@ -55,8 +55,8 @@ func semaphoreRow(info client.Info) row {
 	}
 
 	return row{
-		info.Name, info.Capacity, info.InUse, info.Waiters, oldest, obstacle(info),
-		info.Available, info.Holders, unlessZero(info.Paused),
+		info.Name, info.Capacity, ifHoldersKnown(info, info.InUse), info.Waiters, oldest, obstacle(info),
+		info.Available, ifHoldersKnown(info, info.Holders), unlessZero(info.Paused),
 	}
 }
 
@@ -64,7 +64,7 @@ func semaphoreRow(info client.Info) row {
 // refused too, so a semaphore that grants nothing must not look free.
 func obstacle(info client.Info) client.WaitReason {
 	if info.Recovery != 0 {
-		return "recovery"
+		return client.WaitRecovery
 	}
 
 	hasReason := info.WaitReason != client.WaitNone
