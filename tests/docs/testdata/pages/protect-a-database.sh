@@ -90,7 +90,7 @@ check_that_lost_permit_ends_the_transaction() {
     await grep inserted $client.log
     revoke query
     wait $! || true
-    matches OperationalError <$client.log
+    matches 'Permit(Lost)?Error: ' <$client.log
     has_no_sales
   done
 }
