@@ -42,7 +42,7 @@ func TestDisconnectedWaiterLeavesQueue(t *testing.T) {
 				leave(b)
 				r.waitFor(t, "k", 1, 0)
 				if name == "half-close" {
-					b.want(clientGone)
+					b.want("*-1\r\n")
 					b.readToEOF()
 				}
 			})
@@ -79,7 +79,7 @@ func TestHalfCloseWithFullReadBufferLosesNoReply(t *testing.T) {
 		b.raw(strings.Repeat(request("PING"), pings))
 		unwrap(b.Conn).(interface{ CloseWrite() error }).CloseWrite()
 
-		b.want(clientGone)
+		b.want("*-1\r\n")
 		if got := strings.Count(b.readToEOF(), "+PONG\r\n"); got != pings {
 			t.Errorf("got %d replies, want %d", got, pings)
 		}

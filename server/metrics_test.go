@@ -73,7 +73,7 @@ func TestMetrics(t *testing.T) {
 	// No reply tells when the server has finished with the closed connection, so wait for the metrics to settle.
 	waitForMetrics(t, reg, map[string]float64{
 		"grants_total immediate": 1, "grants_total replayed": 1, "grants_total waited": 1,
-		"errors_total NOPERMIT": 2, "errors_total NOSEM": 1, "errors_total ERR": 2,
+		"errors_total NOPERMIT": 3, "errors_total NOSEM": 1, "errors_total ERR": 2,
 		"releases_total": 1, "renewals_total": 1, "waiting_requests": 0, "waiter_disconnects_total": 1, "grants_revoked_total": 0,
 		"acquire_wait_seconds granted": 1, "acquire_wait_seconds not_granted": 2, "connections": 2,
 		"commands_total sem.acquire": 8, "commands_total sem.release": 2, "commands_total ping": 0,

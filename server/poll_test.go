@@ -249,7 +249,7 @@ func TestAsyncRequestOfDisconnectedClientIsNotQueued(t *testing.T) {
 	c := r.dial(t).raw(request("SEM.ACQUIRE k WAIT 60000") + asyncAcquire("stale") + request("SEM.RELEASE k h"))
 	r.waitFor(t, "k", 0, 1)
 	c.CloseWrite(t)
-	c.want(clientGone + clientGone + ":0\r\n")
+	c.want("*-1\r\n" + clientGone + ":0\r\n")
 }
 
 func TestClientThatDoesNotFetchIsClosed(t *testing.T) {

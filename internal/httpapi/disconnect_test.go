@@ -44,23 +44,30 @@ func TestDisconnectedLongPollLeavesTheQueue(t *testing.T) {
 	})
 }
 
-func TestHalfClosedLongPollIsNotToldThatNoPermitIsFree(t *testing.T) {
+// holdRepliesUntilDisconnect holds a grant back until net/http has noticed the disconnect. It reads a close_notify in a
+// goroutine of its own.
+func (f *fixture) holdRepliesUntilDisconnect() {
+	routes := f.api.http.Handler
+	f.api.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		f.afterDo.Store(new(func() { <-r.Context().Done() }))
+		routes.ServeHTTP(w, r)
+	})
+}
+
+func TestHalfClosedClientIsNotToldThatNoPermitIsFree(t *testing.T) {
 	f := newFixture(t, "")
-	poll := f.queue(1)[0]
+	f.holdRepliesUntilDisconnect()
+	acquire := f.send("POST " + sem + `/acquire {"holder":"h","capacity":1}`)
+	f.awaitUsage(1, 0)
 
-	poll.Conn.(*net.TCPConn).CloseWrite()
+	acquire.Conn.(*net.TCPConn).CloseWrite()
 
-	poll.want(400, "the client has closed the connection")
+	acquire.want(400, "the client has closed the connection")
 }
 
 func TestGrantToADisconnectedClientIsRevoked(t *testing.T) {
 	onEveryListener(t, func(f *fixture, leave func(net.Conn)) {
-		// Hold the grant back until net/http has noticed the disconnect. It reads a close_notify in a goroutine of its own.
-		routes := f.api.http.Handler
-		f.api.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			f.afterDo.Store(new(func() { <-r.Context().Done() }))
-			routes.ServeHTTP(w, r)
-		})
+		f.holdRepliesUntilDisconnect()
 		acquire := f.send("POST " + sem + `/acquire {"holder":"h","persist":true}`)
 		f.awaitUsage(1, 0)
 

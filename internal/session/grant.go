@@ -7,7 +7,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// ErrClientGone answers a SEM.ACQUIRE that gets no permit because its client has disconnected. A client that has closed
+// ErrClientGone answers a SEM.ACQUIRE that is dropped or revoked because its client has disconnected. A client that has closed
 // only its sending side still reads it. Null would tell that client that no permit was free.
 var ErrClientGone = semaphore.Errorf(semaphore.CodeInvalid,
 	"no permit was granted, because the client has closed the connection; keep it open in both directions until the reply")

@@ -209,7 +209,7 @@ func (s *Session) HangUp() {
 			w.leave(w.backend.Detach, semaphore.ErrShutdown)
 		default:
 			s.service.metrics.hangups.Inc()
-			w.leave(w.backend.HangUp, ErrClientGone)
+			w.leave(w.backend.HangUp, nil) // it had to wait, so it is true that no permit was free
 		}
 	}
 }
