@@ -97,3 +97,20 @@ func TestPeekChangesNothing(t *testing.T) {
 		t.Error("the state has changed")
 	}
 }
+
+func TestResumeAfterTheEndOfAPauseIsNotReported(t *testing.T) {
+	// The rate outlasts the pause, so no deadline clears the pause.
+	hourly := semaphore.OptionalRate{Set: true, Amount: 1, Period: time.Hour}
+	s := New()
+	mustApply(t, rewind(s), entryOf(0,
+		semaphore.Create{Key: "k", Capacity: 1, Settings: semaphore.Settings{Rate: hourly}},
+		acquire("h", 1, time.Hour, 0),
+		semaphore.Pause{Key: "k", Duration: time.Millisecond},
+	), nil)
+
+	result := mustApply(t, rewind(s), entryOf(Time(time.Second.Microseconds()), semaphore.Pause{Key: "k"}), nil)
+
+	if len(result.Changes) > 0 {
+		t.Errorf("got %+v, want no change", result.Changes)
+	}
+}
