@@ -68,10 +68,14 @@ func TestAgreesWithClusterMode(t *testing.T) {
 				a.checkTokens(results)
 				got = append(got, redisClient.describe(a.reply, withSlots)...)
 			}
-			want = append(want, clusterClient.takeExpiries()...)
+			expiries := clusterClient.takeExpiries()
+			want = append(want, expiries...)
 			got = append(got, redisClient.takeExpiries()...)
-			want = append(want, clusterClient.takeChanges()...)
-			got = append(got, redisClient.takeChanges()...)
+
+			// Redis mode ends all expired grants before it serves a waiter. So the clients' capacity can take other steps.
+			withCapacity := len(expiries) == 0
+			want = append(want, clusterClient.takeChanges(withCapacity)...)
+			got = append(got, redisClient.takeChanges(withCapacity)...)
 			if !reflect.DeepEqual(got, want) {
 				t.Fatalf("seed %d: %v\ngot  %q\nwant %q", seed, history, got, want)
 			}
@@ -276,14 +280,14 @@ func (c *modeClient) takeExpiries() []string {
 	return texts
 }
 
-// takeChanges formats the changes since the last call. It leaves out the rises of the clients' capacity. Those follow
-// the end of a grant, and Redis mode ends all expired grants in one step.
-func (c *modeClient) takeChanges() []string {
+// takeChanges formats the changes since the last call. Of those of the clients' capacity, it has only the ones by which a
+// holder has lowered it, and only with withCapacity.
+func (c *modeClient) takeChanges(withCapacity bool) []string {
 	var texts []string
 	for _, change := range c.changes {
 		grant := change.Grant
-		isLower := change.After.Capacity.Value < change.Before.Capacity.Value
-		if change.Kind == semaphore.ChangeCapacity && (!isLower || grant.Holder == "") {
+		isLowered := grant.Holder != "" && change.After.Capacity.Value < change.Before.Capacity.Value
+		if change.Kind == semaphore.ChangeCapacity && (!withCapacity || !isLowered) {
 			continue
 		}
 		texts = append(texts, fmt.Sprint(change.Kind, change.Before, change.After, roundUp(change.Paused),
