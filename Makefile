@@ -225,7 +225,7 @@ bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine
 	.cache/bench/bench $(ARGS)
 
 .PHONY: nightly
-nightly: ## Run the long fault, fuzz, client and release suites (over an hour)
+nightly: ## Run the long fault, fuzz, client and release suites (about two hours)
 	MAKE='$(MAKE)' .ci/nightly
 
 ##@ More: the console, the site and releases
