@@ -1,3 +1,4 @@
+import asyncio
 import os
 import socket
 import subprocess
@@ -44,6 +45,16 @@ class Semaphore:
 
     def expect(self, holders, waiters):
         eventually(lambda: self.state() == (holders, waiters))
+
+
+async def unreceived_grant(client, sem, **options):
+    """Return the task of an acquire that the server has granted. It cannot take the grant until the caller awaits."""
+    sem.send("SEM.PAUSE", 3_600_000)  # or the grant could arrive before the task has begun to wait
+    task = asyncio.create_task(client.aacquire(sem.name, **options))
+    await asyncio.sleep(0)
+    sem.send("SEM.PAUSE", 0)
+    sem.expect(holders=1, waiters=0)
+    return task
 
 
 def free_port():

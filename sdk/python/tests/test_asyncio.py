@@ -3,6 +3,7 @@ import time
 
 import anyio
 import pytest
+from conftest import unreceived_grant
 
 from semserver import PermitLostError, SemserverError
 
@@ -47,9 +48,7 @@ async def test_repeated_cancellation_does_not_stop_the_release(client, sem):
 
 
 async def test_cancellation_after_the_grant_releases_it(client, sem):
-    task = asyncio.create_task(client.aacquire(sem.name))
-    await asyncio.sleep(0)
-    sem.expect(holders=1, waiters=0)  # blocks the loop, so the task cannot receive the grant
+    task = await unreceived_grant(client, sem)
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
@@ -63,9 +62,7 @@ async def test_blocking_call_warns(client, sem):
 
 
 async def test_close_releases_a_grant_that_the_caller_has_not_received(client, sem):
-    task = asyncio.create_task(client.aacquire(sem.name))
-    await asyncio.sleep(0)
-    sem.expect(holders=1, waiters=0)  # blocks the loop, so the task cannot receive the grant
+    task = await unreceived_grant(client, sem)
     time.sleep(0.1)  # lets the background thread receive it
     client.close()
     with pytest.raises(SemserverError, match="closed"):

@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from conftest import eventually
+from conftest import eventually, unreceived_grant
 
 from semserver import NoPermitError, Rate
 
@@ -56,11 +56,7 @@ def test_bad_settlement_changes_nothing(client, sem, charged, cost):
 
 @pytest.mark.anyio
 async def test_grant_that_the_caller_never_got_is_refunded(client, sem, charged):
-    sem.send("SEM.PAUSE", 3_600_000)  # or the grant could arrive before the task has begun to wait
-    task = asyncio.create_task(client.aacquire(sem.name, cost=300))
-    await asyncio.sleep(0)
-    sem.send("SEM.PAUSE", 0)
-    sem.expect(holders=1, waiters=0)  # blocks the event loop, so the task cannot take the grant
+    task = await unreceived_grant(client, sem, cost=300)
     task.cancel()
     await asyncio.wait([task])
     eventually(lambda: charged() == 0)
