@@ -1,22 +1,36 @@
 """Signals, exit and fork."""
 
 import signal
+import subprocess
+
+from conftest import eventually
 
 
 def test_keyboard_interrupt_leaves_the_queue_before_exit(script, client, sem):
     code = """
         import signal
-        signal.signal(signal.SIGINT, signal.default_int_handler)
+        def interrupt_once(*_):
+            signal.signal(signal.SIGINT, signal.SIG_IGN)
+            raise KeyboardInterrupt
+        signal.signal(signal.SIGINT, interrupt_once)
         try:
             with semserver.permit(NAME):
                 sys.exit("got a permit")
         except KeyboardInterrupt:
-            pass
+            with semserver.Client() as observer:  # the exit would end the wait too
+                while observer.info(NAME).waiters > 0:
+                    time.sleep(0.01)
     """
+
+    # CPython does not wake up for a signal that arrives just before it blocks on a lock.
+    def exits_on_interrupt():
+        process.send_signal(signal.SIGINT)
+        return process.wait(1) is not None
+
     with client.permit(sem.name):
         with script(code) as process:
             sem.expect(holders=1, waiters=1)
-            process.send_signal(signal.SIGINT)
+            eventually(exits_on_interrupt, ignore=subprocess.TimeoutExpired)
         assert sem.state() == (1, 0)
 
 

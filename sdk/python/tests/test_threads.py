@@ -115,7 +115,9 @@ def test_leaked_permit_warns_and_is_still_renewed(client, sem, caplog):
     eventually(lambda: sem.send("SEM.INFO")["renewals"] > renewals)
 
 
-def test_permit_that_is_collected_with_its_generator_does_not_warn(client, sem, caplog):
+def test_permit_that_is_collected_with_its_generator_does_not_warn(client, sem, caplog, monkeypatch):
+    monkeypatch.setattr("semserver._holder.LEAK_WARNING_DELAY", 2)  # outlasts a stall between the two finalizers
+
     def stream(permit):
         try:
             yield
