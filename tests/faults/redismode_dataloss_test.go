@@ -231,8 +231,12 @@ func TestRedisModeRestoreMergesRandomHistories(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(testutil.EnvUint(t, envSeed, defaultSeed), 0))
 	r := redisd.Run(t)
+
+	// The reader below expires leases, and dies before the others can learn which. If one of them read just the
+	// counters at that moment, it would put those leases back, and their expiry would count twice.
+	noPeriodicCalls := []string{"--history-interval", "0", "--reconcile-every", "1h"}
 	var clients []*resptest.Client
-	for _, s := range redismode.StartServers(t, 3, r.URL()) {
+	for _, s := range redismode.StartServers(t, 3, r.URL(), noPeriodicCalls...) {
 		clients = append(clients, s.Dial())
 	}
 	names := make([]string, 100)
