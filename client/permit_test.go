@@ -223,6 +223,21 @@ func TestReleaseAsyncIsRepeatedAfterATemporaryError(t *testing.T) {
 	wantEqual(t, "second release", server.Commands()[2], want)
 }
 
+func TestRepeatedReleaseAsyncShowsALossOnlyIfTheFirstAttemptDidNothing(t *testing.T) {
+	t.Parallel()
+	for first, wantLost := range map[string]bool{down: true, uncertain: false} {
+		server := scripted(t, granted, first, zero)
+		c := connect(t, server.Addr())
+		p := acquire(t, c, Wait(0))
+
+		p.ReleaseAsync()
+		testutil.Until(t, "the release is repeated", func() bool { return len(server.Commands()) == 3 })
+		c.Close() // waits for the reply
+
+		wantEqual(t, "lost after "+first, errors.Is(p.Err(), ErrNotHeld), wantLost)
+	}
+}
+
 func TestOnlyAReleaseThatCannotEndOtherWorkIsKept(t *testing.T) {
 	inAnHour := time.Now().Add(time.Hour)
 	for name, tt := range map[string]struct {
