@@ -313,6 +313,48 @@ func TestRedisModeServerThatHasLostNothingWaitsForTheOthers(t *testing.T) {
 	}
 }
 
+// The other server restores the effect of the command, but nobody restores its reply. A 0 from the second attempt would
+// tell a holder that it has worked without a permit.
+func TestRedisModeCommandWhoseReplyIsLostWithTheDataIsUncertain(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		command   []any
+		ownWaiter bool // Redis then defers the command until the server has queued that waiter again
+	}{
+		"release":          {command: []any{"SEM.RELEASE", "k", "a"}},
+		"deferred release": {command: []any{"SEM.RELEASE", "k", "a"}, ownWaiter: true},
+		"cancel":           {command: []any{"SEM.CANCEL", "k", "b"}},
+		"delete":           {command: []any{"SEM.DELETE", "k", "FORCE"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := redisd.Run(t)
+			p, url := startProxy(t, r)
+			server := testserver.StartRedisMode(t, url, "--hold", "30s", "--redis-timeout", "10s")
+			c := server.Dial()
+			c.Acquire("k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
+			waiter := redismode.Enqueue(t, testserver.StartRedisMode(t, r.URL()), "b")
+			if tt.ownWaiter {
+				redismode.Enqueue(t, server, "c")
+			}
+			r.MustDo(t, "SAVE")
+			c.MustDo("SEM.RENEW", "k", "a") // so that this server notices the loss, however late the other one is
+
+			p.DropReplies()
+			c.MustSend(tt.command...)
+			waiter.MustReceive() // each of the commands ends the wait
+			r.Kill()
+			p.Restore()
+			noError(t, r.Start())
+
+			c.WantError("UNCERTAIN")
+			if got := retry(c, tt.command...); got != int64(0) {
+				t.Errorf("the client's retry: got %v, want 0", got)
+			}
+		})
+	}
+}
+
 func TestRedisModeChangesAtAServerThatHasGoneStayInForce(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)

@@ -83,10 +83,11 @@ func TestRedisModePipelineIsConsistentAfterLostReply(t *testing.T) {
 	for range 3 { // the cut may hit a health check instead
 		g := c.Acquire("k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
 		p.BreakAfter(0, true)
-		got, err := c.Pipeline([]any{"SEM.RENEW", "k", "a"}, []any{"SEM.CHECK", "k", "a", g.Token}, []any{"SEM.RELEASE", "k", "a"})
+		release := []any{"SEM.RELEASE", "k", "a"}
+		got, err := c.Pipeline([]any{"SEM.RENEW", "k", "a"}, []any{"SEM.CHECK", "k", "a", g.Token}, release, release)
 		noError(t, err)
-		if lease, _ := got[0].(int64); lease <= 0 || got[1] != int64(1) || got[2] != int64(1) {
-			t.Errorf("RENEW, CHECK, RELEASE: got %v, want a lease, 1, 1", got)
+		if lease, _ := got[0].(int64); lease <= 0 || got[1] != int64(1) || got[2] != int64(1) || got[3] != int64(0) {
+			t.Errorf("RENEW, CHECK, RELEASE, RELEASE: got %v, want a lease, 1, 1, 0", got)
 		}
 		redismode.AwaitPermits(t, r, 1, 0)
 	}

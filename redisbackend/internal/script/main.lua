@@ -278,6 +278,9 @@ local function execute()
   if Housekeeping.reclaimed > 0 then
     Reply.add('reclaimed', Housekeeping.reclaimed)
   end
+  if Gate.has_lost_recently() then
+    Reply.add('after_loss', true)
+  end
   if Work.unfinished or not was_plain then
     report_status(timer_ms)
   end

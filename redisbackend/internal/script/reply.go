@@ -29,6 +29,8 @@ type Reply struct {
 	Results []Result
 	// Age is the time since the call was executed, or an upper bound. Redis sends 0 unless the reply was stored.
 	Age time.Duration
+	// AfterLoss means that Redis had recently lost data, which may include the stored reply to an earlier attempt.
+	AfterLoss bool
 	// Resync means that Redis may have dropped the server's waiters. It has executed no operation.
 	Resync bool
 	// Unfinished means that the call has left work undone, and that an admitted call should follow.
@@ -99,6 +101,7 @@ func ParseReply(texts []string, ops []*Op) (*Reply, error) {
 // notes returns the kinds of pairs that are about the call as a whole, and where their values go.
 func (r *Reply) notes(d *decoder) fields {
 	return fields{
+		{"after_loss", &r.AfterLoss},
 		{"resync", &r.Resync},
 		{"unfinished", &r.Unfinished},
 		{"tokens_raised", &r.TokensRaised},
