@@ -225,7 +225,7 @@ func TestReleaseAsyncIsRepeatedAfterATemporaryError(t *testing.T) {
 
 func TestRepeatedReleaseAsyncShowsALossOnlyIfTheFirstAttemptDidNothing(t *testing.T) {
 	t.Parallel()
-	for first, wantLost := range map[string]bool{down: true, uncertain: false} {
+	for first, wantLost := range map[string]bool{down: true, denied: true, uncertain: false} {
 		server := scripted(t, granted, first, zero)
 		c := connect(t, server.Addr())
 		p := acquire(t, c, Wait(0))
