@@ -87,6 +87,26 @@ func TestCallStaysUnresolvedIfItsRetryIsNotSent(t *testing.T) {
 	}
 }
 
+// Redis can defer the repeated request, and then reject the next call.
+func TestRejectionIsUncertainOnlyForARequestThatALossHasLeftInDoubt(t *testing.T) {
+	w := timedOutWorker(0)
+	repeated := addRequest(w, semaphore.Release{Key: "k", Holder: "a"})
+	w.Args(0, new(conn.Watermark))
+	w.handleFailure(io.EOF)
+	w.Args(0, new(conn.Watermark))
+	w.handleReply(&script.Reply{AfterLoss: true})
+
+	fresh := addRequest(w, semaphore.Release{Key: "k", Holder: "b"})
+	w.Args(0, new(conn.Watermark))
+	w.handleFailure(&conn.RejectedError{Reply: "NOPERM no permission"})
+	if got := fmt.Sprint(repeated.Err); !strings.HasPrefix(got, "UNCERTAIN ") {
+		t.Errorf("the repeated release: got %s, want UNCERTAIN", got)
+	}
+	if got := fmt.Sprint(fresh.Err); !strings.HasPrefix(got, "BACKEND ") {
+		t.Errorf("the new release: got %s, want BACKEND", got)
+	}
+}
+
 // requestsOf returns the types of a holder's requests in the call in flight.
 func requestsOf(w *worker, holder string) string {
 	var types []string

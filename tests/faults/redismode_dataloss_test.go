@@ -314,17 +314,19 @@ func TestRedisModeServerThatHasLostNothingWaitsForTheOthers(t *testing.T) {
 }
 
 // The other server restores the effect of the command, but nobody restores its reply. A 0 from the second attempt would
-// tell a holder that it has worked without a permit.
+// tell a holder that it has worked without a permit, and an error would tell an operator that nothing has changed.
 func TestRedisModeCommandWhoseReplyIsLostWithTheDataIsUncertain(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		command   []any
 		ownWaiter bool // Redis then defers the command until the server has queued that waiter again
+		guarded   bool // the command ends with the current revision, so its retry gets CONFLICT instead of 0
 	}{
 		"release":          {command: []any{"SEM.RELEASE", "k", "a"}},
 		"deferred release": {command: []any{"SEM.RELEASE", "k", "a"}, ownWaiter: true},
 		"cancel":           {command: []any{"SEM.CANCEL", "k", "b"}},
 		"delete":           {command: []any{"SEM.DELETE", "k", "FORCE"}},
+		"resize":           {command: []any{"SEM.RESIZE", "k", 2, "IFREVISION"}, guarded: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -337,6 +339,9 @@ func TestRedisModeCommandWhoseReplyIsLostWithTheDataIsUncertain(t *testing.T) {
 			if tt.ownWaiter {
 				redismode.Enqueue(t, server, "c")
 			}
+			if tt.guarded {
+				tt.command = append(tt.command, c.Info("k")["revision"])
+			}
 			r.MustDo(t, "SAVE")
 			c.MustDo("SEM.RENEW", "k", "a") // so that this server notices the loss, however late the other one is
 
@@ -348,7 +353,10 @@ func TestRedisModeCommandWhoseReplyIsLostWithTheDataIsUncertain(t *testing.T) {
 			noError(t, r.Start())
 
 			c.WantError("UNCERTAIN")
-			if got := retry(c, tt.command...); got != int64(0) {
+			switch got := retry(c, tt.command...); {
+			case tt.guarded && !resptest.IsError(got, "CONFLICT"):
+				t.Errorf("the client's retry: got %v, want CONFLICT", got)
+			case !tt.guarded && got != int64(0):
 				t.Errorf("the client's retry: got %v, want 0", got)
 			}
 		})
