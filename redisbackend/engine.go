@@ -71,6 +71,7 @@ func Open(cfg Config) (*Engine, error) {
 	env.watermark = e.client.Watermark
 	e.registry = registry{client: e.client.Redis(), keys: env.layout.Registries()}
 	cfg.Metrics.registerGauges(env.waiters.Load, e.Ready)
+	cfg.Metrics.registerMemory(e.UsedMemory, cfg.Limits.MaxMemory)
 	cfg.Metrics.registerLostWrites(e.client.LostWrites)
 	cfg.Metrics.registerAwaitedReplicas(e.client.AwaitedReplicas)
 
@@ -138,8 +139,11 @@ func (e *Engine) Ready() error {
 	return nil
 }
 
-// OutOfMemory reports whether Redis is full. It is still ready then, because it renews and releases.
-func (e *Engine) OutOfMemory() bool { return e.client.OutOfMemory() }
+// OutOfMemory reports whether Redis or this server is full. It is still ready then, because it renews and releases.
+func (e *Engine) OutOfMemory() bool { return e.client.OutOfMemory() || e.env.atQuota() }
+
+// UsedMemory returns the size of this server's copy of the grants in bytes, as it counts toward Limits.MaxMemory.
+func (e *Engine) UsedMemory() int64 { return e.env.memory.used.Load() }
 
 // Restoring reports whether requests are held up, because Redis may have lost data that the servers are putting back.
 func (e *Engine) Restoring() bool { return e.client.GateIsClosed() || !e.env.memory.isWhole() }

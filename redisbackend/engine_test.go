@@ -2,6 +2,7 @@ package redisbackend
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -291,6 +292,64 @@ func TestReconcilerYieldsToAnotherServer(t *testing.T) {
 	}
 }
 
+func TestFullServerGrantsAgainWhenItsHoldersAreGone(t *testing.T) {
+	for name, end := range map[string]func(t *testing.T, e, other *Engine){
+		"release": func(_ *testing.T, e, _ *Engine) { one(e, semaphore.Release{Key: "k", Holder: "h"}) },
+		"delete":  func(_ *testing.T, e, _ *Engine) { one(e, semaphore.Delete{Key: "k", Force: true}) },
+		"expiry": func(t *testing.T, e, _ *Engine) {
+			one(e, semaphore.Renew{Key: "k", Holder: "h", Lease: time.Millisecond})
+			awaitRoom(t, e)
+		},
+		"release elsewhere": func(t *testing.T, e, other *Engine) {
+			one(other, semaphore.Release{Key: "k", Holder: "h"})
+			awaitRoom(t, e)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			url := redisd.Run(t).URL()
+			e := open(t, url, func(cfg *Config) { cfg.Limits.MaxMemory = 1 })
+			take := func(key string) error {
+				return one(e, semaphore.Acquire{Key: key, Holder: "h", Permits: 1, Lease: time.Hour, Create: true, Capacity: 1}).Err
+			}
+			if err := take("k"); err != nil {
+				t.Fatal(err)
+			}
+			if err := take("next"); !errors.Is(err, semaphore.ErrOutOfMemory) || !e.OutOfMemory() {
+				t.Fatalf("got %v, want OOM and a report of it", err)
+			}
+
+			end(t, e, open(t, url))
+			if err := take("next"); err != nil {
+				t.Error(err)
+			}
+			wantExactUsage(t, e.env.memory)
+		})
+	}
+}
+
+// awaitRoom sends no request, so the server must notice the room by itself.
+func awaitRoom(t *testing.T, e *Engine) {
+	t.Helper()
+	testutil.Until(t, "the server has room", func() bool { return !e.OutOfMemory() })
+}
+
+// wantExactUsage counts the mirrors again. A count that drifts upward would end with a server that grants nothing.
+func wantExactUsage(t *testing.T, m *memory) {
+	t.Helper()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var want int64
+	for _, r := range m.byName {
+		for _, s := range r.slots {
+			want += s.size()
+		}
+	}
+	if got := m.used.Load(); got != want {
+		t.Errorf("the memory counts %d bytes, but has %d", got, want)
+	}
+}
+
 func TestMemoryKeepsOnlyWhatWouldBeMissed(t *testing.T) {
 	r := redisd.Run(t)
 	e := open(t, r.URL())
@@ -325,6 +384,7 @@ func TestMemoryKeepsOnlyWhatWouldBeMissed(t *testing.T) {
 		if got := slices.Sorted(slices.Values(e.env.memory.names())); fmt.Sprint(got) != want {
 			t.Errorf("the memory has %v, want %s", got, want)
 		}
+		wantExactUsage(t, e.env.memory)
 	}
 	wantAfterRefreshes("[deleted explicit held persistent]")
 	if err := recheck.discover(t.Context(), 0); err != nil {

@@ -84,6 +84,12 @@ func (e *env) guard(name string, call *script.Call, watermark *conn.Watermark) {
 	call.Revision = e.memory.requiredRevision(name)
 }
 
+// atQuota reports whether the remembered grants have reached Limits.MaxMemory. The server must remember them all, so it
+// can bound its memory only by making no more of them.
+func (e *env) atQuota() bool {
+	return e.Limits.MaxMemory > 0 && e.memory.used.Load() >= e.Limits.MaxMemory
+}
+
 // parseReply decodes the reply to a guarded call. It must run before any client learns of that reply.
 func (e *env) parseReply(name string, call *script.Call, watermark *conn.Watermark, texts []string) (*script.Reply, error) {
 	reply, err := script.ParseReply(texts, call.Ops)

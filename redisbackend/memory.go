@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
@@ -22,6 +23,9 @@ type memory struct {
 
 	mu     sync.Mutex
 	byName map[string]*remembered
+	// Invariant: used is the sum of the mirrors' grantBytes. It may be read without mu.
+	// A mirror without grants does not count. It outlasts its semaphore, so users could do nothing to make room.
+	used atomic.Int64
 
 	refreshes int // how many have ended; see rechecker
 	// Invariant: a semaphore that is not in byName was disposable at the stamp completeAt, or at some time since.
@@ -75,7 +79,7 @@ func (m *memory) note(name string, journal *script.Journal) {
 	// Redis has not even a tombstone. It has not lost the semaphore either, or it would have refused the call.
 	if journal.After.Revision() == 0 {
 		if r != nil && r.state.Exists() && journal.Stamp > r.seenAt && m.lost[name] == nil {
-			delete(m.byName, name)
+			m.remove(name)
 		}
 		return
 	}
@@ -86,7 +90,18 @@ func (m *memory) note(name string, journal *script.Journal) {
 	}
 	r.usedIn = m.refreshes
 	r.hadPersistent = r.hadPersistent || slices.ContainsFunc(journal.Records, script.Record.IsPersistent)
+
+	before := r.grantBytes
 	r.apply(journal)
+	m.used.Add(r.grantBytes - before)
+}
+
+// remove drops the mirror of a semaphore, if it has one. The caller holds mu.
+func (m *memory) remove(name string) {
+	if r := m.byName[name]; r != nil {
+		m.used.Add(-r.grantBytes)
+		delete(m.byName, name)
+	}
 }
 
 // requiredRevision returns script.Call.Revision.
@@ -199,7 +214,7 @@ func (m *memory) forget(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.lost, name)
-	delete(m.byName, name)
+	m.remove(name)
 }
 
 // firstStray returns the oldest element of strays. It stays there until dropStray.
@@ -269,7 +284,9 @@ func (m *memory) completeRecall(name string, start script.Horizon) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r := m.byName[name]; r != nil {
+		before := r.grantBytes
 		r.completeRecall(start)
+		m.used.Add(r.grantBytes - before)
 	}
 }
 
@@ -285,7 +302,7 @@ func (m *memory) finishRefresh(began int64) {
 		// Leases need not wait for it, because they end by themselves.
 		wouldReturnForGood := !r.state.Exists() || r.hadPersistent
 		if !wouldReturnForGood || r.seenAt <= m.completeAt {
-			delete(m.byName, name)
+			m.remove(name)
 		}
 	}
 	m.refreshes++

@@ -99,6 +99,15 @@ func (m *Metrics) registerGauges(waiters func() int64, ready func() error) {
 	})
 }
 
+// registerMemory registers the gauges for the quota, which have the same names in cluster mode.
+func (m *Metrics) registerMemory(used func() int64, quota int64) {
+	opts := prometheus.GaugeOpts{Name: "semserver_memory_used_bytes", Help: "Size of the state, as it counts toward --max-memory."}
+	m.factory.NewGaugeFunc(opts, func() float64 { return float64(used()) })
+
+	opts = prometheus.GaugeOpts{Name: "semserver_memory_max_bytes", Help: "This server's --max-memory, or 0 for no limit."}
+	m.factory.NewGauge(opts).Set(float64(quota))
+}
+
 // registerLostWrites registers the count of losses that the connection to Redis has detected.
 func (m *Metrics) registerLostWrites(count func() int64) {
 	opts := prometheus.CounterOpts{

@@ -15,6 +15,8 @@ type mirror struct {
 	// slots has each grant at its lowest slot. So the permits bound its size, and not the traffic.
 	// Invariant: the last element is in use, and an ended grant stays only while the mirror is not in sync.
 	slots []slot
+	// Invariant: grantBytes is the sum of the sizes of slots.
+	grantBytes int64
 
 	// horizon is the latest time at which slots had exactly the grants that existed. Whatever is missing now, and has a
 	// token up to horizon.Token, has ended.
@@ -28,6 +30,15 @@ type slot struct {
 	seenAt int64
 	token  int64
 	record script.Record // zero if the grant has ended
+}
+
+// size estimates the bytes of the slot's grant. It is 0 if there is none.
+func (s slot) size() int64 {
+	const overhead = 96 // the slot itself, spare capacity, and the allocator's rounding
+	if s.record.IsZero() {
+		return 0
+	}
+	return overhead + int64(s.record.Size())
 }
 
 // inSync reports whether the mirror had all grants at seenAt.
@@ -44,6 +55,7 @@ func (m *mirror) apply(j *script.Journal) {
 		if startsEmpty {
 			clear(m.slots)
 			m.slots = m.slots[:0]
+			m.grantBytes = 0
 			m.gapAt = 0
 		}
 		if j.Unaccounted || (j.Before != m.state && !startsEmpty) {
@@ -56,7 +68,7 @@ func (m *mirror) apply(j *script.Journal) {
 	for _, record := range j.Records {
 		fence := record.Fence()
 		if s := m.slot(fence.Slot); j.Stamp >= s.seenAt {
-			*s = slot{seenAt: j.Stamp, token: fence.Token, record: record}
+			m.replace(s, slot{seenAt: j.Stamp, token: fence.Token, record: record})
 		}
 	}
 
@@ -66,9 +78,9 @@ func (m *mirror) apply(j *script.Journal) {
 		switch {
 		case fence.Token < s.token:
 		case m.inSync():
-			*s = slot{}
+			m.replace(s, slot{})
 		default:
-			*s = slot{seenAt: j.Stamp, token: fence.Token}
+			m.replace(s, slot{seenAt: j.Stamp, token: fence.Token})
 		}
 	}
 
@@ -84,6 +96,12 @@ func (m *mirror) slot(number int) *slot {
 		m.slots = append(m.slots, make([]slot, missing)...)
 	}
 	return &m.slots[number]
+}
+
+// replace overwrites an element of m.slots.
+func (m *mirror) replace(old *slot, s slot) {
+	m.grantBytes += s.size() - old.size()
+	*old = s
 }
 
 // trim drops the unused slots at the end, and frees the memory of a past peak.
@@ -110,7 +128,7 @@ func (m *mirror) completeRecall(start script.Horizon) {
 	for i, s := range m.slots {
 		isNeedlessEnd := s.record.IsZero() && m.inSync()
 		if s.seenAt < start.Stamp || isNeedlessEnd {
-			m.slots[i] = slot{}
+			m.replace(&m.slots[i], slot{})
 		}
 	}
 	m.trim()

@@ -61,7 +61,7 @@ type Limits struct {
 	MaxWaiters    int           // per semaphore
 	MaxWaitersAll int           // across all semaphores
 	MaxSemaphores int           // in total
-	MaxMemory     int64         // bytes of state in cluster mode; 0 for no limit
+	MaxMemory     int64         // bytes of state that one server keeps; 0 for no limit
 }
 
 // DefaultLimits returns the limits of a server that is started without flags.

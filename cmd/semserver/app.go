@@ -289,7 +289,7 @@ func (a *app) logReady() {
 	)
 
 	if c.redisMode() {
-		log.Info("ready", "redis", c.redis.Redis.Target.String())
+		log.Info("ready", "redis", c.redis.Redis.Target.String(), "max_memory", c.redis.Limits.MaxMemory)
 	} else {
 		log.Info("ready", "peers", c.peerAddress(), "data_dir", c.cluster.DataDir, "node_id", c.cluster.Label,
 			"max_memory", c.cluster.Limits.MaxMemory)

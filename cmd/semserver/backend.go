@@ -71,6 +71,7 @@ func (a *app) openRedis(registry prometheus.Registerer, serverConfig *server.Con
 	a.backend = engine
 
 	serverConfig.Report = infoSection("Redis", engine.Report)
+	serverConfig.UsedMemory = engine.UsedMemory
 	serverConfig.CheckRequest = redisbackend.CheckRequest
 	return nil
 }

@@ -11,6 +11,11 @@ import (
 const defaultPeerListen = "127.0.0.1:7361"
 
 func (c *config) completeBackend() error {
+	c.server.Limits.MaxMemory = defaultMaxMemory(memoryLimit())
+	if c.maxMemory != nil {
+		c.server.Limits.MaxMemory = *c.maxMemory
+	}
+
 	if c.redisMode() {
 		return c.completeRedis()
 	}
@@ -20,11 +25,6 @@ func (c *config) completeBackend() error {
 func (c *config) completeCluster() error {
 	if err := c.checkCreatedPath("data-dir", c.cluster.DataDir); err != nil {
 		return err
-	}
-
-	c.server.Limits.MaxMemory = defaultMaxMemory(memoryLimit())
-	if c.maxMemory != nil {
-		c.server.Limits.MaxMemory = *c.maxMemory
 	}
 
 	node := &c.cluster
@@ -69,7 +69,6 @@ func (c *config) completeRedis() error {
 	if c.defaultLease == nil && target.CanFailOver() {
 		c.server.Limits.DefaultLease = min(redisbackend.FailoverLease, c.server.MaxLease)
 	}
-	c.server.Limits.MaxMemory = 0 // Redis's own maxmemory applies
 	c.redis.Limits = c.server.Limits
 	c.redis.Hold = c.cluster.Hold // --hold applies to both modes
 	c.redis.Logger = c.log

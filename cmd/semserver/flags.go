@@ -86,6 +86,7 @@ func (c *config) semaphoreFlags() *pflag.FlagSet {
 	f.Var(integer(&s.Limits.MaxWaiters), "max-waiters", "Maximum number of waiters per semaphore")
 	f.Var(integer(&s.Limits.MaxWaitersAll), "max-waiters-all", "Maximum number of waiters in total")
 	f.Var(integer(&s.Limits.MaxSemaphores), "max-semaphores", "Maximum number of semaphores")
+	f.Var(size(&c.maxMemory), "max-memory", "Quota for holders, and in cluster mode also for semaphores and waiters; 0 for none (default: a quarter of the memory limit, or 1GiB)")
 	return f
 }
 
@@ -105,7 +106,6 @@ func (c *config) clusterFlags() *pflag.FlagSet {
 	f.BoolVar(&n.PeerSecurity.Plain, "plain-peers", false, "Allow remote nodes without encryption or authentication (insecure)")
 	f.Var(duration(&n.ElectionTimeout), "election-timeout", "Time without contact from the leader before an election starts")
 	testFlag(f, duration(&n.WaiterGrace), "waiter-grace", "How long waiters keep their queue positions after their node stops or fails")
-	f.Var(size(&c.maxMemory), "max-memory", "Quota for semaphores, holders and waiters; 0 for none (default: a quarter of the memory limit, or 1GiB)")
 	testFlag(f, integer(&n.SnapshotBytes), "snapshot-bytes", "Size of the Raft log, in bytes, that triggers a snapshot; it grows with a state above 256MiB")
 	f.Var(text(&n.RecoverSingle, "NODE@TERM:INDEX"), "recover-single", "Continue with this node alone after a permanent loss of quorum, once; the survivor logs the value; may lose recent changes")
 	return f

@@ -58,7 +58,7 @@ func TestChartRejectsInvalidValues(t *testing.T) {
 		"config.protected-mode=false":                 "protected-mode",
 		"config.bootstrap-expect=5":                   "bootstrap-expect",
 		"config.redis-prefix=a":                       "redis-prefix",
-		"redis.url=redis://r,config.max-memory=1GiB":  "max-memory",
+		"redis.url=redis://r,config.peer-ca=a":        "peer-ca",
 		"semaphores[0].name=a":                        "match",
 		"semaphores[0].match=a,semaphores[0].rat=1":   "rat",
 		"semaphores[0].match=a,semaphores[0].lease=5": "lease",

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -102,6 +103,44 @@ func TestServerChangedPasswordNeedsNoRestart(t *testing.T) {
 	})
 	c.MustSend("AUTH", "old")
 	c.WantError("WRONGPASS")
+}
+
+func TestRedisModeMaxMemoryRejectsOnlyNewWork(t *testing.T) {
+	t.Parallel()
+	url := redisd.Run(t).URL()
+	c := testserver.StartRedisMode(t, url, "--max-memory", "64KiB").Dial()
+	c.Acquire("lock", "CAPACITY", 1, "HOLDER", "a", "PERSIST")
+	waiter := testserver.StartRedisMode(t, url, "--max-memory", "64KiB").Dial()
+	waiter.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "b", "WAIT", 600_000)
+	c.AwaitWaiters("lock", 1)
+
+	label := strings.Repeat("x", 1000)
+	acquire := func(holder any) any {
+		return c.MustDo("SEM.ACQUIRE", "pool", "CAPACITY", 1000, "HOLDER", holder, "PERSIST", "LABEL", label)
+	}
+	holders := 0
+	for holders < 100 && !resptest.IsError(acquire(holders), "OOM") {
+		holders++
+	}
+	if holders < 32 || holders > 65 {
+		t.Fatalf("got %d holders of 1,000 bytes in 64 KiB", holders)
+	}
+	if reply := fmt.Sprint(acquire("new")); !strings.Contains(reply, "--max-memory") {
+		t.Errorf("got %q, want the name of the flag", reply)
+	}
+	info := fmt.Sprint(c.MustDo("INFO", "memory"))
+	if !regexp.MustCompile(`(?s)used_memory:6\d{4}\r.*maxmemory:65536\r`).MatchString(info) {
+		t.Errorf("got %q, want a full quota", info)
+	}
+
+	c.Acquire("pool", "HOLDER", 0, "PERSIST", "LABEL", label)
+	c.Want(60_000, "SEM.RENEW", "pool", 0, "LEASE", 60_000)
+	c.Want(1, "SEM.RELEASE", "lock", "a")
+	waiter.Granted()
+
+	c.Want(1, "SEM.RELEASE", "pool", 0)
+	c.Want(1, "SEM.RELEASE", "pool", 1)
+	c.Acquire("pool", "HOLDER", "new", "LABEL", label)
 }
 
 func TestServerMaxMemoryRejectsNewHolders(t *testing.T) {

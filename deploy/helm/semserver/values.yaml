@@ -117,7 +117,7 @@ prometheusRule:
   disabled: [] # names of alerts, such as SemserverPermitHeldTooLong
 
 # The server reads its memory limit. A quarter of it is the default of max-memory, so 1Gi is enough for about 800,000
-# holders. See "Memory" in docs/operation/cluster.md.
+# holders in cluster mode. See "Memory" in docs/operation/cluster.md.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
   limits: {memory: 1Gi}

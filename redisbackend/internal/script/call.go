@@ -29,7 +29,7 @@ type Call struct {
 	// Acknowledged is the number of the last answered call if the server has queued waiters, and 0 otherwise. It
 	// makes the call a heartbeat, and lets Redis notice that it has lost writes.
 	Acknowledged uint64
-	// OutOfMemory selects the function that Redis runs even above maxmemory.
+	// OutOfMemory selects the function that rejects what needs memory. Redis runs it even above maxmemory.
 	OutOfMemory bool
 	// Admitted lets the call block Redis for about 15 ms. Otherwise, only ordinary requests are executed.
 	Admitted bool

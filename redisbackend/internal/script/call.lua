@@ -39,7 +39,7 @@ local Call = {
   -- tokens exceed it, so they keep increasing even if Redis has lost Sem.last_token.
   token_floor = 0,
 
-  -- out_of_memory is set if Redis is above maxmemory. Operations that need memory are then rejected.
+  -- out_of_memory is set if Redis or the calling server is full. Operations that need memory are then rejected.
   out_of_memory = false,
 }
 

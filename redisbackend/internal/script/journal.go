@@ -49,6 +49,9 @@ const (
 // IsZero reports whether r is the zero value. The other methods need a real record.
 func (r Record) IsZero() bool { return r.packed == "" }
 
+// Size returns the length of the record in bytes.
+func (r Record) Size() int { return len(r.member) + len(r.packed) }
+
 // Holder returns the ID of the grant's holder.
 func (r Record) Holder() string { return holderOf(r.member) }
 

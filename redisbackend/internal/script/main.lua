@@ -418,7 +418,7 @@ local function register(suffix, run, out_of_memory, extra_flag)
 end
 
 -- Redis refuses the first function when it is out of memory. The server then calls the second, which rejects the
--- operations that need memory and executes the others.
+-- operations that need memory and executes the others. So does a server that has reached its own quota.
 register('_call', execute_once, false)
 register('_call_oom', execute_once, true, 'allow-oom')
 

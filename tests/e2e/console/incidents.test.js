@@ -258,8 +258,8 @@ browserTest("a full Redis", async (t, open) => {
   const page = await open(server);
   await server.redis("CONFIG", "SET", "maxmemory", "1");
   await assert.rejects(server.acquire("db", "first"), /OOM/);
-  await says(page.getByRole("alert"), /Redis is out of memory/);
-  await shows(page.locator("nav .badge"), ["Redis is full"]);
+  await says(page.getByRole("alert"), /Redis has reached its maxmemory/);
+  await shows(page.locator("nav .badge"), ["Memory is full"]);
 
   await server.redis("CONFIG", "SET", "maxmemory", "0");
   await shows(page.locator("nav .badge"), ["Redis connected"]);

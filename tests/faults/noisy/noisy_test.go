@@ -76,6 +76,7 @@ func secretFile(t *testing.T) string {
 }
 
 func TestRedisMode(t *testing.T) {
+	t.Setenv("SEMSERVER_MAX_MEMORY", strconv.Itoa(maxMemory))
 	t.Setenv("GOMEMLIMIT", strconv.Itoa(softMemoryLimit))
 
 	for _, a := range attacks {

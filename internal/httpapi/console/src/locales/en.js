@@ -49,9 +49,9 @@ export default {
     redisDown: "Redis unavailable",
     redisDownTitle: "This server cannot use Redis, so it cannot grant, renew or release permits.",
     redisFull: {
-      badge: "Redis is full",
-      title: "Redis is out of memory, so new acquires fail with OOM.",
-      detail: "Holders can still renew and release. Free memory in Redis, or raise its maxmemory.",
+      badge: "Memory is full",
+      title: "Redis has reached its maxmemory, or this server its --max-memory, so new acquires fail with OOM.",
+      detail: "Holders can still renew and release. Free memory, or raise the limit that the error names.",
     },
     restoring: {
       badge: "Restoring Redis",

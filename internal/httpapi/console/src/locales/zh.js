@@ -45,9 +45,9 @@ export default {
     redisDown: "Redis 不可用",
     redisDownTitle: "当前服务器无法使用 Redis，因此无法发放、续租或释放许可。",
     redisFull: {
-      badge: "Redis 内存已满",
-      title: "Redis 内存已满，新的获取请求会以 OOM 失败。",
-      detail: "持有者仍可续租和释放。请释放 Redis 的内存，或调高 maxmemory。",
+      badge: "内存已满",
+      title: "Redis 已达到 maxmemory，或本服务器已达到 --max-memory，新的获取请求会以 OOM 失败。",
+      detail: "持有者仍可续租和释放。请释放内存，或调高错误信息所指的上限。",
     },
     restoring: {
       badge: "正在恢复 Redis",
