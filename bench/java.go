@@ -45,8 +45,8 @@ func (b *bench) buildJava(ctx context.Context) error {
 		b.result.Versions[product] = strings.TrimSuffix(strings.TrimPrefix(jars[0], prefix), ".jar")
 	}
 
-	// The output begins like "openjdk 21.0.10 2026-01-20".
-	out, err := runProgram(ctx, java(), "--version")
+	// The output begins like "openjdk 25.0.3 2026-04-21".
+	out, err := runProgram(ctx, "java", "--version")
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ type jvm struct {
 
 // startJVM requires buildJava. The process prints its failures to our standard error, and ends with its input.
 func (b *bench) startJVM(ctx context.Context, library string) *jvm {
-	cmd := exec.CommandContext(ctx, java(), "-cp", javaClassPath, "Load", library)
+	cmd := exec.CommandContext(ctx, "java", "-cp", javaClassPath, "Load", library)
 	cmd.Stderr = os.Stderr
 	input, err := cmd.StdinPipe()
 	if err != nil {
@@ -125,7 +125,7 @@ func (b *bench) startZooKeeper(ctx context.Context, size int) rivalCluster {
 			}
 		}
 
-		cmd := exec.Command(java(), "-cp", javaClassPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", filepath.Join(dir, "zoo.cfg"))
+		cmd := exec.Command("java", "-cp", javaClassPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", filepath.Join(dir, "zoo.cfg"))
 		node, err := process.Start(cmd, func(string) bool { return false })
 		if err != nil {
 			b.t.Fatalf("start ZooKeeper: %v", err)

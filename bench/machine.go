@@ -83,12 +83,3 @@ func usePinnedRedis() error {
 	}
 	return os.Setenv("PATH", filepath.Dir(program)+string(filepath.ListSeparator)+os.Getenv("PATH"))
 }
-
-// java returns the Java from tools/install-pinned if it is installed, and otherwise the one on the PATH.
-func java() string {
-	const pinned = ".cache/bin/java21"
-	if _, err := os.Stat(pinned); err != nil {
-		return "java"
-	}
-	return pinned
-}

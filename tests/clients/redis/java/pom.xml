@@ -9,7 +9,7 @@
   <version>1</version>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <cache>${project.basedir}/../../../../.cache/clients/java/${client}</cache>
   </properties>
@@ -18,7 +18,7 @@
     <dependency> <!-- The clients log through slf4j: silence, and no warning about it. -->
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>
-      <version>1.7.36</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 
@@ -45,7 +45,7 @@
         <dependency>
           <groupId>io.lettuce</groupId>
           <artifactId>lettuce-core</artifactId>
-          <version>7.7.0.RELEASE</version>
+          <version>7.9.0.RELEASE</version>
         </dependency>
       </dependencies>
     </profile>
@@ -58,7 +58,7 @@
         <dependency>
           <groupId>org.redisson</groupId>
           <artifactId>redisson</artifactId>
-          <version>4.7.0</version>
+          <version>4.8.0</version>
         </dependency>
       </dependencies>
     </profile>
@@ -89,7 +89,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.0</version>
+        <version>3.16.0</version>
         <configuration>
           <includes>
             <include>shared/*.java</include>
@@ -99,7 +99,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <phase>process-sources</phase>

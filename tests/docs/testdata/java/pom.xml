@@ -10,12 +10,12 @@
     <dependency>
       <groupId>io.projectreactor</groupId>
       <artifactId>reactor-core</artifactId>
-      <version>3.8.5</version>
+      <version>3.9.0</version>
     </dependency>
     <dependency>
       <groupId>org.redisson</groupId>
       <artifactId>redisson</artifactId>
-      <version>4.7.0</version>
+      <version>4.8.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

@@ -7,23 +7,20 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Needs exactly Java 21: Java 17 has no virtual threads, and since Java 24 a monitor no longer pins them. */
-@EnabledIfSystemProperty(named = "java21", matches = ".+", disabledReason = "set -Djava21=PATH, as make test-java does")
+/** Starts a JVM of its own, because the number of carrier threads is fixed at the start. */
 class VirtualThreadsTest extends TestWithServer {
     @Test
     @Timeout(180)
-    void virtualThreadsAreNeverPinned(@TempDir Path directory) throws Exception {
+    void manyVirtualThreadsProgressOnTwoCarriers(@TempDir Path directory) throws Exception {
         Path log = directory.resolve("log");
         Process java = new ProcessBuilder(
-                        System.getProperty("java21"),
+                        Path.of(System.getProperty("java.home"), "bin", "java").toString(),
                         "-XX:TieredStopAtLevel=1",
                         "-Djdk.virtualThreadScheduler.parallelism=2",
-                        "-Djdk.tracePinnedThreads=short",
                         "--class-path=target/classes",
-                        "src/test/java21/VirtualThreads.java",
+                        "src/test/programs/VirtualThreads.java",
                         server.address())
                 .redirectErrorStream(true)
                 .redirectOutput(log.toFile())
@@ -34,7 +31,7 @@ class VirtualThreadsTest extends TestWithServer {
             String output = Files.readString(log);
             assertEquals(0, status, output);
 
-            // The JVM prints the stack of a pinned thread, as it does that of an uncaught exception.
+            // An uncaught exception ends only its own thread, but the JVM prints its stack.
             assertFalse(output.contains("io.github.semserver"), output);
         } finally {
             java.destroyForcibly();

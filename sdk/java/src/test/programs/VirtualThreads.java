@@ -4,16 +4,12 @@ import io.github.semserver.Semserver;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 
-/** Runs 200 virtual threads on 100 permits, and fails if they stop. VirtualThreadsTest starts it with Java 21. */
+/** Runs 200 virtual threads on 100 permits, and fails if they stop. VirtualThreadsTest starts it. */
 public final class VirtualThreads {
     private static final int ROUNDS = 30;
     private static final int CYCLES_PER_ROUND = 1000;
 
     public static void main(String[] args) throws InterruptedException {
-        if (Runtime.version().feature() != 21) {
-            throw new AssertionError("this test needs Java 21, not " + Runtime.version());
-        }
-
         DistributedSemaphore semaphore = Semserver.create(args[0]).semaphore("virtual").capacity(100);
         var cycles = new Semaphore(0);
         for (int i = 0; i < 200; i++) {
@@ -30,12 +26,12 @@ public final class VirtualThreads {
     private static void work(DistributedSemaphore semaphore, Semaphore cycles) {
         try {
             while (true) {
-                try (Permit permit = semaphore.acquire()) {
+                try (Permit _ = semaphore.acquire()) {
                     Thread.sleep(1);
                 }
                 cycles.release();
             }
-        } catch (InterruptedException e) {
+        } catch (InterruptedException _) {
             Thread.currentThread().interrupt();
         }
     }
