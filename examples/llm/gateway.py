@@ -36,6 +36,6 @@ def complete(customer: str, prompt: str, max_tokens: int = 4000, wait: float = 3
 def seconds_to_pause(error: openai.RateLimitError) -> float:
     try:
         seconds = float(error.response.headers["retry-after"])
-    except (KeyError, ValueError):  # no header, or a date
+    except KeyError, ValueError:  # no header, or a date
         return 5
     return min(max(seconds, 1), 60)  # a pause of 0 would resume

@@ -27,7 +27,7 @@ async def stream_model(prompt: str) -> AsyncIterator[str]:
 
 
 @semserver.permit("llm", capacity=5, wait=60)
-async def answer(prompt: str) -> AsyncGenerator[str, None]:
+async def answer(prompt: str) -> AsyncGenerator[str]:
     async for chunk in stream_model(prompt):
         yield chunk
 

@@ -230,7 +230,7 @@ def crash(*_):
     raise RuntimeError("injected")
 
 
-# nest_asyncio breaks asyncio.timeout in this way on Python 3.14.
+# nest_asyncio breaks asyncio.timeout in this way.
 @pytest.mark.parametrize(
     "target", ["asyncio.timeout", "semserver._failover.Failover._check_health", "semserver._address.Login.reload"]
 )

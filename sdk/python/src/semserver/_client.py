@@ -3,7 +3,7 @@
 import math
 from collections.abc import Callable, Coroutine
 from ssl import SSLContext
-from typing import Any, Self, TypeVar, Unpack
+from typing import Any, Self, Unpack
 
 from . import _admin, _context
 from ._address import Address, StrPath, find_login, parse_addresses
@@ -17,8 +17,6 @@ from ._options import AcquireOptions, make_plan
 from ._permit import Permit
 from ._server import Server
 from ._tls import Certificates
-
-T = TypeVar("T")
 
 
 class Client:
@@ -183,7 +181,7 @@ class Client:
     async def __aexit__(self, *exc_info: object) -> None:
         await self.aclose()
 
-    def _run(self, function: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
+    def _run[T](self, function: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
         """Run `function(engine, *args)` on the background loop, and wait for its result."""
         engine = self._engine.get()
         engine.loop.require_can_wait()
@@ -191,7 +189,7 @@ class Client:
         engine.loop.wait(promise)
         return promise.result()
 
-    async def _arun(self, function: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
+    async def _arun[T](self, function: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
         """Like `_run`. If the caller is canceled, the function goes on."""
         engine = self._engine.get()
         promise = engine.loop.submit(lambda: function(engine, *args))

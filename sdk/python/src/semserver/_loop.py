@@ -18,20 +18,18 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Coroutine
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._blocking import Sleeper, TaskWaker, Waker, block_greenlet
 from ._promise import Promise, call_in_loop, wake
 from ._threads import active_gevent, in_gevent_hub, start_thread, warn
-
-T = TypeVar("T")
 
 CLEANUP_TIMEOUT = 5  # how long an exit or a close waits for releases in progress
 MAX_BLOCK = 24 * 3600  # locks do not accept an infinite timeout
 CALLS_PER_TURN = 256  # so that a flood of calls leaves turns for I/O and renewals
 
 
-class PerProcess(Generic[T]):
+class PerProcess[T]:
     """A value that each process creates on first use. If threads race, `create` runs twice and one value is dropped."""
 
     def __init__(self, create: Callable[[], T]) -> None:
@@ -76,7 +74,7 @@ class BackgroundLoop:
             self._loop.call_soon_threadsafe(self._run_calls, context=self._context)
             self._woken_in_turn = turn
 
-    def submit(self, function: Callable[[], Coroutine[Any, Any, T]]) -> Promise[T]:
+    def submit[T](self, function: Callable[[], Coroutine[Any, Any, T]]) -> Promise[T]:
         """Like `call`, for a coroutine function."""
         promise: Promise[T] = Promise()
 
@@ -129,14 +127,14 @@ class BackgroundLoop:
         promise.subscribe(wake_task)
         await future
 
-    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def spawn[T](self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Start a task. Only code on the loop may call this."""
         task = asyncio.create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         return task
 
-    def spawn_cleanup(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def spawn_cleanup[T](self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Like `spawn`, for a task that the process waits for when it exits."""
         task = asyncio.create_task(coroutine)
         self._cleanups.add(task)

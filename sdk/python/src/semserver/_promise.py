@@ -4,12 +4,9 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class Promise(Generic[T]):
+class Promise[T]:
     """A value or an error that is set once, and that threads, greenlets and tasks of any event loop can wait for.
 
     Unlike `concurrent.futures.Future`, it has no lock. A finalizer or a signal handler can interrupt any of its methods

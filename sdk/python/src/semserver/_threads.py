@@ -40,7 +40,7 @@ def run_aside(function: Callable[..., object], *args: object) -> None:
     """Call a function that may block, such as a lookup or the application's code, on a thread of its own."""
     try:
         start_thread(function, *args)
-    except RuntimeError:  # Python 3.12 starts no threads after the main thread has ended
+    except RuntimeError:  # the interpreter is finalizing, or the system has no more threads
         function(*args)
 
 
