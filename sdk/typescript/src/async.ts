@@ -5,24 +5,6 @@ import { clearInterval, setInterval, setTimeout } from "./clock.js";
 /** Node.js fires longer timers immediately. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** A promise and the functions that settle it. */
-export interface Deferred<T> {
-  promise: Promise<T>;
-  resolve(value: T): void;
-  reject(reason: unknown): void;
-}
-
-/** Like `Promise.withResolvers`, which Node.js 20 lacks. */
-export function deferred<T = void>(): Deferred<T> {
-  let resolve!: Deferred<T>["resolve"];
-  let reject!: Deferred<T>["reject"];
-  const promise = new Promise<T>((resolvePromise, rejectPromise) => {
-    resolve = resolvePromise;
-    reject = rejectPromise;
-  });
-  return { promise, resolve, reject };
-}
-
 /** Limits a number to a range. */
 export function clamp(value: number, min: number, max: number): number {
   return Math.min(Math.max(value, min), max);

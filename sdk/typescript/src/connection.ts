@@ -1,7 +1,7 @@
 import net from "node:net";
 import tls from "node:tls";
 import type { Address, Endpoint } from "./address.js";
-import { deferred, Watchdog } from "./async.js";
+import { Watchdog } from "./async.js";
 import { isOutOfFileDescriptors, OverloadedError, SemserverError, ServerError, UnavailableError } from "./errors.js";
 import { type Command, Decoder, ErrorReply, encode, type Reply } from "./resp.js";
 
@@ -39,7 +39,7 @@ export class Connection {
   readonly #socket: net.Socket;
   readonly #isUnixSocket: boolean;
   readonly #decoder = new Decoder();
-  readonly #closed = deferred<SemserverError>();
+  readonly #closed = Promise.withResolvers<SemserverError>();
   readonly #watchdog = new Watchdog(SILENCE_TIMEOUT_MS, () => this.fail(`no reply within ${SILENCE_TIMEOUT_MS} ms`));
   /** One for each unanswered command, in the order of the commands. */
   readonly #callbacks: ((reply: Reply) => void)[] = [];
@@ -119,7 +119,7 @@ export class Connection {
   }
 
   #handshake(auth: Command | undefined): Promise<void> {
-    const ready = deferred();
+    const ready = Promise.withResolvers<void>();
     void this.closed.then(ready.reject);
 
     if (auth) {

@@ -1,6 +1,6 @@
 import { EventEmitter } from "node:events";
 import type { Address } from "./address.js";
-import { clamp, type Deferred, deferred, sleep, startTimer, Watchdog } from "./async.js";
+import { clamp, sleep, startTimer, Watchdog } from "./async.js";
 import { clearInterval, clearTimeout, performance, setImmediate, setInterval } from "./clock.js";
 import { Commands, type Result, type SendOptions } from "./commands.js";
 import type { Connection } from "./connection.js";
@@ -50,7 +50,7 @@ export class Failover extends EventEmitter<Events> {
   /** Cuts the current pause short. */
   #endBackoff: (() => void) | undefined;
   /** Shared by the requests that wait for a connection during an outage, which keeps them in order. */
-  #probe: Deferred<void> | undefined;
+  #probe: PromiseWithResolvers<void> | undefined;
 
   constructor(addresses: Address[], retryTimeoutMs: number) {
     super();
@@ -74,7 +74,7 @@ export class Failover extends EventEmitter<Events> {
     if (!this.#outage) return;
 
     if (!this.#probe) {
-      const probe = deferred();
+      const probe = Promise.withResolvers<void>();
       const timer = startTimer(OUTAGE_WAIT_MS, () => this.#endProbe());
       void probe.promise.then(() => clearTimeout(timer));
       this.#probe = probe;

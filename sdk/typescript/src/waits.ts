@@ -1,4 +1,7 @@
-import { clamp, deferred, startTimer } from "./async.js";
+// The declarations name PromiseWithResolvers, which a program with an older "target" lacks.
+/// <reference lib="es2024.promise" preserve="true" />
+
+import { clamp, startTimer } from "./async.js";
 import { performance } from "./clock.js";
 import { RETRY_DELAY_MS, RetryDeadline } from "./commands.js";
 import type { Connection } from "./connection.js";
@@ -36,7 +39,7 @@ interface Attempt {
 
 /** A request for a permit. All its attempts name the same holder, so they share one position and one grant. */
 export class Wait {
-  readonly outcome = deferred<Outcome>();
+  readonly outcome = Promise.withResolvers<Outcome>();
   /** Whether an attempt may have left a grant or a queue position on the server. */
   needsCleanup = false;
   /** The only attempt whose reply counts. */

@@ -87,14 +87,9 @@ function workUntilLost(id, permit) {
   }
 }
 
-/** Does what `await using` would, which Node.js 20 lacks. */
 async function resume(client, handle, body) {
-  const permit = await client.resume(handle);
-  try {
-    await body(permit);
-  } finally {
-    await permit[Symbol.asyncDispose]();
-  }
+  await using permit = await client.resume(handle);
+  await body(permit);
 }
 
 const commands = {
