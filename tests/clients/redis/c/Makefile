@@ -1,7 +1,7 @@
 # Builds $(OUT)/scenario with hiredis, whose source is in $(LIBRARY)/hiredis.
 OUT     ?= .
 CFLAGS  ?= -O1 -g
-CFLAGS  += -std=c11 -D_GNU_SOURCE -pthread -I$(LIBRARY)
+CFLAGS  += -std=c23 -D_GNU_SOURCE -pthread -I$(LIBRARY)
 LDLIBS  := -lssl -lcrypto -lm
 SOURCES := scenario.c steps.c permits.c long_wait.c security.c helpers.c
 OBJECTS := $(patsubst %,$(OUT)/%.o,alloc async hiredis net read sds ssl)
