@@ -4,7 +4,7 @@
 ARG BUILDPLATFORM=linux
 
 # Keep the Go version in sync with go.mod and .github/actions/setup.
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

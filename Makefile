@@ -54,7 +54,6 @@ test: redis ## Run the tests that are next to the code, and check the documentat
 
 .PHONY: lint
 lint: ## Lint every Go module, and check go.mod and the generated codecs
-	@tools/install-pinned golangci-lint
 	GO='$(GO)' tools/lint
 
 .PHONY: generate
@@ -95,13 +94,12 @@ test-deploy: build prometheus ## tests/deploy: the rendered Helm chart, the comp
 .PHONY: test-java
 test-java: build ## sdk/java: one library's own tests and lint (also test-python and test-typescript)
 	@tools/install javac mvn
-	@tools/install-pinned java21
-	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java -Djava21=java21 spotless:check test $(ARGS)
+	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java spotless:check test $(ARGS)
 
 ##@ More: other parts
 
 .PHONY: test-python
-test-python: build ## Lint and type-check the Python library, and test it on python3 and on 3.15 (ARGS='-k gevent')
+test-python: build ## Lint and type-check the Python library, and test it (ARGS='-k gevent')
 	sdk/python/tests/run $(ARGS)
 
 .PHONY: test-typescript
@@ -220,7 +218,7 @@ track-record: redis ## Bring back each serious bug of the past, and check that i
 .PHONY: bench
 bench: redis ## Compare with Redis, Redisson, ZooKeeper and etcd on this machine (about 26 minutes; ARGS='-h' lists options)
 	@tools/install javac mvn
-	@tools/install-pinned redis8 java21 || echo "Using the Redis and the Java on the PATH instead."
+	@tools/install-pinned redis8 || echo "Using the Redis on the PATH instead."
 	$(GO) -C bench build -o ../.cache/bench/bench .
 	.cache/bench/bench $(ARGS)
 

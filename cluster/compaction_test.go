@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,7 +23,7 @@ import (
 
 // withFakeTime opens a real node whose time passes only while nothing happens.
 func withFakeTime(t *testing.T, snapshotBytes int64, test func(*testing.T, *Node)) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())
 		cfg.SnapshotBytes = snapshotBytes
 		n := openNode(t, cfg)
@@ -179,7 +180,7 @@ func TestHalfOfTheLogStaysBehindASnapshot(t *testing.T) {
 }
 
 func TestSnapshotIsRetriedDuringChange(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		refusals := []error{raft.ErrLeadershipTransferInProgress, refusedSnapshot(t), nil}
 		took := 0
 		err := retryDuringChange(t.Context(), func() error {
@@ -193,7 +194,7 @@ func TestSnapshotIsRetriedDuringChange(t *testing.T) {
 }
 
 func TestSnapshotTimesOutAsClusterDown(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := retryDuringChange(ctx, func() error { return raft.ErrLeadershipTransferInProgress })

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -70,7 +71,7 @@ func TestMemberRefusesToStartWithoutPeers(t *testing.T) {
 
 // The request was certainly not applied, so the answer must not be UNCERTAIN.
 func TestFullDiskAnswersClusterDown(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())
 		store, err := openStorage(cfg)
 		if err != nil {

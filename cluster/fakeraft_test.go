@@ -44,7 +44,7 @@ type fakeEntry struct {
 
 // withLeader runs a test with a node that leads.
 func withLeader(t *testing.T, test func(*testing.T, *fakeRaft)) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := &fakeRaft{t: t, cfg: testConfig(t.TempDir())}
 		c.cfg.PeerListen = "in memory"
 		c.start()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -166,7 +167,7 @@ func nodeOnFailingDisk(t *testing.T, cfg Config) (*Node, *failingStore) {
 
 // Requests are held while disk writes fail. After the disk recovers, they are applied exactly once.
 func TestRequestsSurviveADiskThatFailsForAMoment(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())
 		n, disk := nodeOnFailingDisk(t, cfg)
 		defer closeNode(t, n)
@@ -192,7 +193,7 @@ func TestRequestsSurviveADiskThatFailsForAMoment(t *testing.T) {
 }
 
 func TestDiskThatStaysBrokenIsReported(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())
 		n, disk := nodeOnFailingDisk(t, cfg)
 		defer closeNode(t, n)

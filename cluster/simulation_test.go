@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/semtest"
@@ -39,7 +40,7 @@ func TestGuaranteesHoldUnderFaults(t *testing.T) {
 	}
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) { underFaults(t, seed) })
+			synctest.Test(t, func(t *testing.T) { underFaults(t, seed) })
 		})
 	}
 }
@@ -83,7 +84,7 @@ func underFaults(t *testing.T, seed uint64) {
 // withQueueAtFollower runs a test on three nodes whose streams are a few seconds old. "a" holds the only permit. The first
 // waiter is at the follower, and would lose its place if that were declared lost. The second one is at the leader.
 func withQueueAtFollower(t *testing.T, test func(t *testing.T, b *simCluster, leader, follower *simNode, queue []*semaphore.Waiting)) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newSimCluster(t, 1, 3, false)
 		defer b.stop()
 		b.settle()

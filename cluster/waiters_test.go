@@ -49,7 +49,7 @@ var (
 )
 
 func withWaiters(t *testing.T, test func(t *testing.T, ws *waiters, s *submitted)) {
-	inBubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &submitted{}
 		cfg := testConfig("")
 		cfg.WaiterGrace = time.Second

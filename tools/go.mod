@@ -1,20 +1,20 @@
 module github.com/semserver/semserver/tools
 
-go 1.26.0
+go 1.27.0
 
 tool golang.org/x/vuln/cmd/govulncheck
 
 require (
 	github.com/tinylib/msgp v1.6.5
-	golang.org/x/tools v0.52.0
+	golang.org/x/tools v0.54.0
 )
 
 require (
 	github.com/google/go-cmp v0.7.0 // indirect
 	github.com/philhofer/fwd v1.2.0 // indirect
-	golang.org/x/mod v0.42.0 // indirect
-	golang.org/x/sync v0.24.0 // indirect
-	golang.org/x/sys v0.49.0 // indirect
-	golang.org/x/telemetry v0.0.0-20261009151841-97e8ea77aa2a // indirect
+	golang.org/x/mod v0.44.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
+	golang.org/x/telemetry v0.0.0-20261209163622-71384a4e5764 // indirect
 	golang.org/x/vuln v1.8.0 // indirect
 )

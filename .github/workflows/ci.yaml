@@ -25,7 +25,7 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: .ci/run test
 

@@ -20,6 +20,7 @@ jobs:
       - uses: actions/checkout@v7
         with: {persist-credentials: false}
       - uses: ./.github/actions/setup
+      - run: rustup default 1.100 # for redis-rs
       - run: make nightly
 
       # A failed chaos test saves its history, and a fuzz test its input.

@@ -140,7 +140,7 @@ jobs:
         with: {name: dist, path: dist}
       - uses: actions/setup-node@v7
         with:
-          node-version: 24 # trusted publishing needs npm 11.5.1
+          node-version: 26
           registry-url: https://registry.npmjs.org
           package-manager-cache: false
       - run: npm publish ./dist/npm/*.tgz --tag "$CHANNEL"
