@@ -124,7 +124,7 @@ func newTransport(config *Config) *http.Transport {
 func (s *sender) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body == nil {
 		resp, err := s.send(r, nil, s.pool.RoundTrip)
-		if errors.Is(err, errRepeatable) {
+		if errors.Is(err, errRepeatable) || isResetRead(r, err) {
 			return s.sendAgain(r, nil)
 		}
 		return resp, err
@@ -136,6 +136,13 @@ func (s *sender) RoundTrip(r *http.Request) (*http.Response, error) {
 		return s.sendCompletion(r, body)
 	}
 	return s.send(r, body, s.pool.RoundTrip)
+}
+
+// isResetRead reports whether an HTTP/2 upstream has reset a GET or HEAD with PROTOCOL_ERROR. That often means that only the
+// connection is broken, and a read does no harm if it runs twice.
+func isResetRead(r *http.Request, err error) bool {
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	return isRead && err != nil && strings.Contains(err.Error(), "; PROTOCOL_ERROR; received from peer")
 }
 
 // send sends a request once, not counting the times that the upstream refuses it unseen. body is nil if r has none.
@@ -283,8 +290,7 @@ func (a *attempt) wasRefused(err error) bool {
 		return true
 	}
 
-	// RFC 9113, section 8.7, names these two refusals. net/http neither exports nor wraps their errors. Request.GetBody would
-	// need no text, but with it the transport also repeats a POST after a PROTOCOL_ERROR, which can follow the work.
+	// RFC 9113, section 8.7, names these two refusals. net/http neither exports nor wraps their errors.
 	text := err.Error()
 	return strings.Contains(text, "graceful shutdown GOAWAY") || strings.Contains(text, "; REFUSED_STREAM; received from peer")
 }

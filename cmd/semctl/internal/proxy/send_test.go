@@ -191,6 +191,16 @@ func TestHTTP2RequestIsRepeatedOnlyIfThatIsSafe(t *testing.T) {
 	}
 }
 
+func TestPostWithoutBodyIsNotRepeatedAfterAReset(t *testing.T) {
+	upstream := &scriptedHTTP2{script: []reaction{protocolError, echoBody}}
+	f := start(t, describe, upstream.start(t))
+
+	f.post("/", "").want(http.StatusBadGateway, "UPSTREAM")
+	if got := upstream.requests.Load(); got != 1 {
+		t.Errorf("the upstream got %d requests, want 1", got)
+	}
+}
+
 func TestDroppedRequestIsRepeatedOnceOnANewConnection(t *testing.T) {
 	const idleConns = 6
 	tests := []struct {
