@@ -1,4 +1,4 @@
-# Dependabot cannot read tools/install-pinned. RELEASING.md has a step for those versions.
+# Dependabot cannot read the versions in scripts. RELEASING.md has a step for those.
 #
 # Each ecosystem gets one pull request for all its minor updates. A new version waits for a week, because most malicious
 # releases are found and withdrawn by then. Security updates wait for neither the schedule nor that week.

@@ -188,7 +188,7 @@ JAVA
 }
 
 maven_dependency() {
-  mvn --batch-mode --quiet --strict-checksums "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:$1" "${@:2}"
+  mvn --batch-mode --quiet --strict-checksums "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:$1" "${@:2}"
 }
 
 # Maven keeps every version that it has downloaded or installed. Without this, we would test the jar of an earlier run.
