@@ -73,7 +73,7 @@
 //   - If the upstream refuses a request unseen, as nginx does with HTTP/2's GOAWAY, the proxy sends it again, up to 20
 //     times. A refused request does not count as work.
 //   - If it drops a repeatable request, such as a GET without a body, on a reused connection, the proxy sends it once
-//     more on a new one. So it does if HTTP/2 resets a request without a body with PROTOCOL_ERROR.
+//     more on a new one. So it does if HTTP/2 resets a GET or HEAD without a body with PROTOCOL_ERROR.
 //   - If it rejects the option that asks for the usage, the proxy sends the caller's own body on a new connection.
 //   - If it drops any other request, the proxy answers 502, because the upstream may have done the work.
 //
