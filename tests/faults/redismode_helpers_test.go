@@ -20,8 +20,14 @@ const (
 // wantLogged waits until the server has logged a message, and fails if it has done so more than once.
 func wantLogged(t *testing.T, s *testserver.Node, message string) {
 	t.Helper()
-	testutil.Until(t, "the log has "+message, func() bool { return strings.Contains(s.Log(), message) })
-	if got := strings.Count(s.Log(), message); got != 1 {
+	wantLoggedAfter(t, s, 0, message)
+}
+
+// wantLoggedAfter is like wantLogged, but skips the first bytes of the log.
+func wantLoggedAfter(t *testing.T, s *testserver.Node, offset int, message string) {
+	t.Helper()
+	testutil.Until(t, "the log has "+message, func() bool { return strings.Contains(s.Log()[offset:], message) })
+	if got := strings.Count(s.Log()[offset:], message); got != 1 {
 		t.Errorf("%q was logged %d times, want once", message, got)
 	}
 }

@@ -47,6 +47,7 @@ func TestRedisModeRedisThatRefusesWritesCountsAsDown(t *testing.T) {
 			t.Parallel()
 			r := redisd.Run(t, "--enable-protected-configs", "yes")
 			lock := newHeldLock(t, r.URL())
+			beforeFault := len(lock.server.Log()) // on a busy machine, the first connection can time out
 			for _, command := range tc.fault {
 				r.MustDo(t, command...)
 			}
@@ -58,7 +59,7 @@ func TestRedisModeRedisThatRefusesWritesCountsAsDown(t *testing.T) {
 			}
 			lock.handOver()
 			redismode.AwaitPermits(t, r, 1, 0)
-			wantLogged(t, lock.server, "Redis is not ready")
+			wantLoggedAfter(t, lock.server, beforeFault, "Redis is not ready")
 			wantWriteLosses(t, lock.server, 0)
 		})
 	}
