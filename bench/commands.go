@@ -70,6 +70,32 @@ func awaitWaiters(conn *resptest.Conn, key string, n int64) error {
 	return fmt.Errorf("queue did not reach %d waiters within %v", n, resptest.Timeout)
 }
 
+// fetchResults polls until n of the connection's ASYNC waits have ended.
+func fetchResults(conn *resptest.Conn, n int) error {
+	for n > 0 {
+		reply, err := conn.Do("SEM.POLL", (resptest.Timeout / 2).Milliseconds())
+		if err != nil {
+			return fmt.Errorf("SEM.POLL: %w", err)
+		}
+		fetched := countResults(reply)
+		if fetched == 0 {
+			return fmt.Errorf("SEM.POLL got %v, want %d more results", reply, n)
+		}
+		n -= fetched
+	}
+	return nil
+}
+
+// countResults returns the number of results in a reply to SEM.POLL, and 0 for a grant or any simpler reply.
+func countResults(reply any) int {
+	parts, _ := reply.([]any)
+	if len(parts) != 2 {
+		return 0
+	}
+	results, _ := parts[1].([]any)
+	return len(results)
+}
+
 // expectSuccess rejects errors, and also null and 0, by which a command says that it had no effect.
 func expectSuccess(reply any, err error) error {
 	if err != nil {

@@ -176,12 +176,25 @@ func (g *grower) cycle(pairs int) error {
 	// The connections take the members in turn. Every size is a multiple of their number, so a member that has several
 	// turns stays on one connection, and its commands keep their order.
 	err := onEachConn(g.conns, func(index int, conn *resptest.Conn) error {
-		return pipeline(conn, pairs/len(g.conns)*len(steps), func(i int) []any {
+		turns := pairs / len(g.conns)
+		command := func(i int) []any {
 			pair := i / len(steps) // on this connection
 			step := steps[i%len(steps)]
 			member := g.members[(pair*len(g.conns)+index)%size]
 			return step(member)
-		}, expectSuccess)
+		}
+		fetched := 0
+		err := pipeline(conn, turns*len(steps), command, func(reply any, err error) error {
+			fetched += countResults(reply)
+			return expectSuccess(reply, err)
+		})
+		if err != nil || !g.queued {
+			return err
+		}
+
+		// A grant can be ready only after the poll that follows its release. If the last ones stayed unfetched, the
+		// server would close the connection.
+		return fetchResults(conn, turns-fetched)
 	})
 
 	g.members = append(g.members[pairs%size:], g.members[:pairs%size]...)
