@@ -88,6 +88,7 @@ func Open(cfg Config) (*Engine, error) {
 	}
 	restorer := &restorer{env: env, client: e.client, workers: e.workers}
 	e.background.Go(func() { restorer.run(e.halted) })
+	e.background.Go(func() { restoreQueues(e.halted, env, e.client, e.workers) })
 
 	// A deployment stops the old server as soon as this one is ready. By then, this one should know the semaphores.
 	e.background.Go(func() { rechecker{env: env, client: e.client}.run(e.halted, cancel) })

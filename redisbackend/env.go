@@ -31,6 +31,7 @@ type env struct {
 
 	contended  chan string   // semaphores whose queue competes with raw clients; see rawclients.go
 	restored   chan struct{} // tells the reconciler that a restore has ended
+	lockedOut  chan struct{} // tells restoreQueues that the gate has refused a worker with waiters
 	admissions admissionControl
 
 	sequence   atomic.Uint64 // numbers calls and tickets
@@ -55,6 +56,7 @@ func newEnv(cfg Config) (*env, error) {
 		leaveTimeout: leaveTimeout,
 		contended:    make(chan string, maxContended),
 		restored:     make(chan struct{}, 1),
+		lockedOut:    make(chan struct{}, 1),
 		caller: script.Caller{
 			ID:       fmt.Sprintf("%016x", rand.Uint64()),
 			Database: cfg.Redis.Target.DB,

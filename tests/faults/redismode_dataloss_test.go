@@ -313,6 +313,46 @@ func TestRedisModeServerThatHasLostNothingWaitsForTheOthers(t *testing.T) {
 	}
 }
 
+// A restore clears the queue. The waiters of all servers must be back in it before Redis takes new requests.
+func TestRedisModeWaiterKeepsItsTurnIfOnlyAnotherServerHasLostTheSemaphore(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(t *testing.T, r *redisd.Server, busy, idle *testserver.Node){
+		"its server has lost nothing": func(t *testing.T, r *redisd.Server, busy, idle *testserver.Node) {
+			idle.Pause()
+			r.MustDo(t, "SAVE")
+			busy.Dial().MustDo("SEM.RENEW", "k", "holder", "LEASE", 2*forever)
+			noError(t, r.Restart())
+			idle.Resume()
+		},
+		"its server restores first": func(t *testing.T, r *redisd.Server, busy, idle *testserver.Node) {
+			r.MustDo(t, "SAVE")
+			idle.Dial().MustDo("SEM.CREATE", "other", 1)
+			busy.Dial().MustDo("SEM.RENEW", "k", "holder", "LEASE", 2*forever)
+			busy.Pause()
+			noError(t, r.Restart())
+			idle.AwaitLog(restored)
+			busy.Resume()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := redisd.Run(t)
+			servers := redismode.StartServers(t, 2, r.URL())
+			busy, idle := servers[0], servers[1]
+			c := busy.Dial()
+			c.Acquire("k", "CAPACITY", 1, "HOLDER", "holder", "LEASE", forever)
+			waiter := redismode.Enqueue(t, idle, "waiter")
+
+			lose(t, r, busy, idle)
+			retry(c, "SEM.RELEASE", "k", "holder") // if that fails, the waiter gets no grant
+			if got := retry(c, "SEM.ACQUIRE", "k", "HOLDER", "newcomer"); got != nil {
+				t.Fatalf("a new request has overtaken the waiter: got %v, want no grant", got)
+			}
+			waiter.Granted()
+		})
+	}
+}
+
 // The other server restores the effect of the command, but nobody restores its reply. A 0 from the second attempt would
 // tell a holder that it has worked without a permit, and an error would tell an operator that nothing has changed.
 func TestRedisModeCommandWhoseReplyIsLostWithTheDataIsUncertain(t *testing.T) {

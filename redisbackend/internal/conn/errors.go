@@ -17,6 +17,9 @@ var (
 	// accompanies ErrUnavailable.
 	ErrMigrating = errors.New("a hash slot is being migrated")
 
+	// ErrGateClosed means that the gate in package script has refused a call, usually for a restore. It accompanies ErrUnavailable.
+	ErrGateClosed = errors.New("the servers are restoring data that Redis may have lost")
+
 	// ErrSentinel marks an error that came from the Sentinels, not from the master. It accompanies
 	// ErrUnavailable or a RejectedError.
 	ErrSentinel = errors.New("master lookup via Sentinel")
@@ -50,8 +53,11 @@ func Classify(err error) error {
 	if hasPrefix(text, "ASK ", "TRYAGAIN ") {
 		return fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrMigrating, text)
 	}
+	if hasPrefix(text, "RESTORING ") {
+		return fmt.Errorf("%w: %w", ErrUnavailable, ErrGateClosed)
+	}
 	isTransient := hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "CLUSTERDOWN ", "MASTERDOWN ",
-		"NOREPLICAS ", "MISCONF ", "BUSY ", "UNBLOCKED ", "RESTORING ", "ERR max number of clients", functionNotFound)
+		"NOREPLICAS ", "MISCONF ", "BUSY ", "UNBLOCKED ", "ERR max number of clients", functionNotFound)
 	if isTransient {
 		return unavailable(text)
 	}

@@ -150,6 +150,10 @@ function Gate.extend()
   close(AFTER_RESTORE_MS)
 end
 
+function Gate.is_closed()
+  return Call.now < gate.opens_at
+end
+
 -- closed_at identifies the latest period in which the gate was closed.
 function Gate.closed_at()
   return gate.closed_at

@@ -50,6 +50,7 @@ local RESTORE_STEPS = {
   horizon = Restore.horizon,
   sweep = Restore.sweep,
   grant = Restore.grant,
+  rejoin = Restore.rejoin,
   acquire = Restore.waiter,
   revoke = Restore.position,
 }

@@ -45,6 +45,10 @@ type (
 	PutBack struct{ Sighting }
 )
 
+// Rejoin is the only step of its call. The result is the Number 1 if another server's restore has cleared the queue, and
+// the gate is still closed. The caller's waiters and saved positions then follow as steps. Otherwise it changes nothing.
+type Rejoin struct{}
+
 // Swept is the result of a Sweep.
 type Swept struct {
 	Permits int64 // of the removed grants
@@ -60,12 +64,15 @@ type Loss struct {
 	KeptStamp int64
 	// ClosesGate holds back all other calls while the restore goes on, because other servers are restoring too.
 	ClosesGate bool
+	// Rejoins marks Rejoin and the steps after it. They do nothing once the gate has opened, because the caller's
+	// other calls may since have ended those waits.
+	Rejoins bool
 }
 
 // RestoreCommand returns the Redis command for a call with steps of a restore.
 func (c Caller) RestoreCommand(name string, call *Call, loss Loss) []any {
 	keys := append(c.Layout.keys(name, c.ID), c.Layout.restored(name))
-	return append(c.newSession(name, "_restore", keys).Command(call), loss.KeptStamp, loss.ClosesGate)
+	return append(c.newSession(name, "_restore", keys).Command(call), loss.KeptStamp, loss.ClosesGate, loss.Rejoins)
 }
 
 // RecallCommand returns the Redis command for a call with a Recall.
@@ -90,6 +97,8 @@ func appendStep(b []byte, step any) []byte {
 		return appendMap(b, fields{{"op", "sweep"}, {"cursor", s.Cursor}})
 	case PutBack:
 		return appendMap(b, fields{{"op", "grant"}})
+	case Rejoin:
+		return appendMap(b, fields{{"op", "rejoin"}})
 	default:
 		panic(fmt.Sprintf("script: unknown request type %T", step))
 	}

@@ -9,6 +9,7 @@
 --   a slot      the newest version of a grant that has had the slot; all older ones have ended
 --   t + token   the stamp at which a server last saw that grant
 --   p + version set once Redis has had that version after the loss; if it is missing later, it has ended
+--   r + server  Gate.closed_at when that server was last told to rejoin the queue
 --   header      see the table header
 --
 -- A restore grants nothing and ends no lease, because another server may be about to put back a holder or a renewal.
@@ -43,8 +44,11 @@ local closes_gate
 local header
 local header_is_stored
 
--- is_needed is false if the call has found that Redis has lost nothing of the semaphore. It then writes nothing.
+-- is_needed is false if the call has found nothing to put back. It then writes nothing.
 local is_needed
+
+-- may_queue is false if the caller wants to rejoin a queue that has not been cleared since the gate closed, or if the gate is open.
+local may_queue
 
 local function new_header()
   return {
@@ -74,7 +78,6 @@ function Restore.load(arguments)
   end
   header = new_header()
   header_is_stored = packed ~= false
-  is_needed = header_is_stored
   if packed then
     header.state_stamp, header.horizon_stamp, header.horizon_token,
       header.was_missing, header.cleared_at = struct.unpack(HEADER, packed)
@@ -82,6 +85,10 @@ function Restore.load(arguments)
   if header.cleared_at ~= Gate.closed_at() then
     header.was_missing = Sem.is_stored() and 0 or 1
   end
+
+  local rejoins = arguments[5] == '1'
+  may_queue = not rejoins or (Gate.is_closed() and header.cleared_at == Gate.closed_at())
+  is_needed = header_is_stored and may_queue
 end
 
 -- store returns whether the call has anything to write.
@@ -441,6 +448,19 @@ function Restore.grant(request)
   return 'number', is_late and is_valid and -1 or 0
 end
 
+-- rejoin answers 1 if the caller is to put its waiters back. That keeps the gate closed for longer, so a server gets this
+-- answer only once until it opens, even if none of its waiters finds a place.
+function Restore.rejoin()
+  local field = 'r' .. Call.caller.id
+  local closed_at = Util.decimal(Gate.closed_at())
+  is_needed = may_queue and not Servers.caller() and redis.call('HGET', Keys.restored, field) ~= closed_at
+  if not is_needed then
+    return 'number', 0
+  end
+  Keys.write('HSET', Keys.restored, field, closed_at)
+  return 'number', 1
+end
+
 -- has_no_place reports whether a member is neither a holder nor a waiter.
 local function has_no_place(member)
   Holders.load(member)
@@ -449,7 +469,7 @@ end
 
 -- waiter takes the request of an acquire, and puts it back into the queue. It answers 1 if it was missing.
 function Restore.waiter(request)
-  if not has_no_place(request.member) then
+  if not may_queue or not has_no_place(request.member) then
     return 'number', 0
   end
   Work.spend(Work.WAITER)
@@ -459,7 +479,7 @@ end
 
 -- position takes the request of a revoke, for a waiter whose client has hung up during the outage and may return.
 function Restore.position(request)
-  if has_no_place(request.member) then
+  if may_queue and has_no_place(request.member) then
     Work.spend(Work.WAITER)
     Waiting.keep_position({member = request.member, permits = 1, ticket = request.ticket, owner = ''}, request.arrival)
   end

@@ -38,7 +38,15 @@ func (s *server) recall() []any {
 }
 
 // restore runs steps, waits for the gate, and returns the result of the last step.
-func (s *server) restore(steps []any) (last any) {
+func (s *server) restore(steps []any) any {
+	s.Helper()
+	last := s.runSteps(Loss{ClosesGate: true}, steps...)
+	s.advance(s.check(false))
+	return last
+}
+
+// runSteps is restore, but leaves the gate closed.
+func (s *server) runSteps(loss Loss, steps ...any) (last any) {
 	s.Helper()
 	steps = slices.Clone(steps)
 	for len(steps) > 0 {
@@ -46,7 +54,7 @@ func (s *server) restore(steps []any) (last any) {
 		for _, step := range steps[:min(len(steps), MaxOps)] {
 			call.Ops = append(call.Ops, &Op{Request: step})
 		}
-		reply, err := s.sendCommand(s.caller.RestoreCommand("k", &call, Loss{ClosesGate: true}), call.Ops)
+		reply, err := s.sendCommand(s.caller.RestoreCommand("k", &call, loss), call.Ops)
 		s.equal(err, nil)
 
 		for _, result := range reply.Results {
@@ -59,8 +67,32 @@ func (s *server) restore(steps []any) (last any) {
 			steps = steps[1:]
 		}
 	}
-	s.advance(s.check(false))
 	return last
+}
+
+func TestServerRejoinsAClearedQueueOnceAndOnlyWhileTheGateIsClosed(t *testing.T) {
+	const no, yes = semaphore.Number(0), semaphore.Number(1)
+	rejoins := Loss{ClosesGate: true, Rejoins: true}
+	a, b := setup(t, 1)
+	a.want("x@0", acquire("x"))
+	steps := a.recall()
+	a.equal(b.runSteps(rejoins, Rejoin{}), no)
+
+	a.remember()
+	a.raw("FLUSHDB")
+	a.check(false)
+	a.check(true)
+	a.equal(b.runSteps(rejoins, Rejoin{}), no) // nobody has cleared the queue yet
+
+	a.runSteps(Loss{ClosesGate: true}, steps...)
+	a.equal(b.runSteps(rejoins, Rejoin{}), yes)
+	a.equal(b.runSteps(rejoins, Rejoin{}), no)
+	a.equal(b.runSteps(rejoins, semaphore.Acquire{Holder: "in time", Permits: 1, Wait: time.Hour}), yes)
+
+	a.advance(a.check(false))
+	a.equal(b.runSteps(rejoins, semaphore.Acquire{Holder: "late", Permits: 1, Wait: time.Hour}), no)
+	a.equal(a.runSteps(rejoins, Rejoin{}), no)
+	a.equal(a.check(false), time.Duration(0))
 }
 
 func TestRestoresMergeInAnyOrder(t *testing.T) {
