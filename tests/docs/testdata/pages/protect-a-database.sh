@@ -62,6 +62,7 @@ check_that_revoked_job_stops() {
   "${job[@]}" write revoked &>revoked.log &
   await grep revoked work.log
   semctl holders job --json | matches '"label":"revoked"'
+  semctl holders job --json | matches "\"holder\":\"$(uname -n)-$!-" # as the runbook for a stuck permit expects
   revoke job
   await grep 'the permit of job is lost' revoked.log
   rm work.log
