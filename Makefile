@@ -128,10 +128,13 @@ test-redis8: ## Run "make test" on Redis 8 (needs micromamba)
 	  $(MAKE) test PATH="$$PATH"
 
 .PHONY: test-console
-test-console: build redis internal/httpapi/console/node_modules tests/e2e/console/node_modules ## Test the web console in Chromium
+test-console: lint-console build redis tests/e2e/console/node_modules ## Test the web console in Chromium
 	@tools/install "$${CHROMIUM:-chromium}"
-	cd internal/httpapi/console && npm run -s format -- --check && npm run -s build -- --check
 	node --test --test-concurrency=2 --test-reporter=spec tests/e2e/console/*.test.js
+
+.PHONY: lint-console
+lint-console: internal/httpapi/console/node_modules ## Check the web console's format, and that its bundle is current
+	cd internal/httpapi/console && npm run -s format -- --check && npm run -s build -- --check
 
 .PHONY: test-proxy
 test-proxy: ## Test four "semctl proxy" with the official OpenAI client, a leader kill and a proxy kill

@@ -24,7 +24,7 @@ type redisClient struct {
 
 	ownSteps []string // follow the steps that all clients have
 
-	nightly bool // it runs only with -all or -only
+	optional bool // it runs only with -all or -only
 }
 
 // clients lists all clients, in the order of docs/reference/clients.md.
@@ -48,7 +48,7 @@ func clients() []redisClient {
 			dir:      "go/rueidis",
 			setup:    "go -C go build -o $CACHE/go/ ./rueidis",
 			scenario: "$CACHE/go/rueidis",
-			nightly:  true,
+			optional: true,
 		},
 		{
 			language: "Python",
@@ -77,7 +77,7 @@ func clients() []redisClient {
 			dir:      "js/noderedis",
 			setup:    "js/setup noderedis",
 			scenario: "env NODE_PATH=$CACHE/js/noderedis/node_modules node js/noderedis/scenario.js",
-			nightly:  true,
+			optional: true,
 		},
 		{
 			language: "Java",
@@ -92,7 +92,7 @@ func clients() []redisClient {
 			dir:      "java/lettuce",
 			setup:    "java/setup lettuce",
 			scenario: java + "-cp $CACHE/java/lettuce/classes:$CACHE/java/lettuce/jars/* lettuce.LettuceScenario",
-			nightly:  true,
+			optional: true,
 		},
 		{
 			language: "Java",
@@ -101,7 +101,7 @@ func clients() []redisClient {
 			setup:    "java/setup spring",
 			scenario: java + "-cp $CACHE/java/spring/classes:$CACHE/java/spring/jars/* spring.SpringScenario",
 			ownSteps: []string{"output", "sharing", "startup", "slowstart", "outage", "laterelease", "refusal"},
-			nightly:  true,
+			optional: true,
 		},
 		{
 			language: "Java",
@@ -109,7 +109,7 @@ func clients() []redisClient {
 			dir:      "java/redisson",
 			setup:    "java/setup redisson",
 			scenario: java + "-cp $CACHE/java/redisson/classes:$CACHE/java/redisson/jars/* redisson.RedissonScenario",
-			nightly:  true,
+			optional: true,
 		},
 		{
 			language: "Rust",
@@ -117,7 +117,7 @@ func clients() []redisClient {
 			dir:      "rust",
 			setup:    "rust/setup",
 			scenario: "$CACHE/rust/debug/scenario",
-			nightly:  true,
+			optional: true,
 		},
 		{
 			language: "C",
@@ -125,7 +125,7 @@ func clients() []redisClient {
 			dir:      "c",
 			setup:    "c/setup",
 			scenario: "$CACHE/c/scenario",
-			nightly:  true,
+			optional: true,
 		},
 		{
 			language: "PHP",
@@ -133,7 +133,7 @@ func clients() []redisClient {
 			dir:      "php",
 			setup:    "$ROOT/tools/install php php-redis",
 			scenario: "php php/scenario.php",
-			nightly:  true,
+			optional: true,
 		},
 		{
 			language: "Shell",

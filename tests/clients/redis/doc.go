@@ -1,8 +1,8 @@
 // Command redis tests third-party Redis clients against real servers. It installs each client in .cache/clients, runs
 // the same scenario with it on one node, on three nodes and in Redis mode, and prints a table.
 //
-//	make test-redis-clients                                the clients that every pull request tests
-//	make test-redis-clients ARGS=-all                      also the nightly ones, which need Rust, PHP and a C compiler
+//	make test-redis-clients                                the main clients
+//	make test-redis-clients ARGS=-all                      also the others, which need Rust, PHP and a C compiler
 //	make test-redis-clients ARGS='-only jedis -modes one'  one client or language, in one mode
 //
 // The clients are grouped by language. To add one, give it an entry in clients.go, a row in

@@ -38,8 +38,8 @@ type matrix struct {
 
 func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("redis", flag.ContinueOnError)
-	all := flags.Bool("all", false, "also run the clients that are tested nightly")
-	only := flags.String("only", "", "run the clients, nightly or not, whose language or name contains `text`")
+	all := flags.Bool("all", false, "also run the optional clients, which need more toolchains")
+	only := flags.String("only", "", "run the clients, optional or not, whose language or name contains `text`")
 	modeList := flags.String("modes", strings.Join(modes(), ","), "run these `modes` of the server")
 	parallel := flags.Int("parallel", 6, "number of scenarios to run at a time")
 	if err := flags.Parse(args); err != nil {
@@ -86,7 +86,7 @@ func selectClients(only string, all bool) []redisClient {
 	if all {
 		return clients()
 	}
-	return slices.DeleteFunc(clients(), func(c redisClient) bool { return c.nightly })
+	return slices.DeleteFunc(clients(), func(c redisClient) bool { return c.optional })
 }
 
 // runAll runs the scenario of each client in each mode.
