@@ -52,6 +52,12 @@ PACKAGES = $$($(GO) list ./... | grep -vE '/semserver/tests/$(if $(EXCEPT),|$(EX
 test: redis ## Run the tests that are next to the code, and check the documentation (PKG=./fsm ARGS='-run Lease' RACE=1)
 	GOGC=400 $(GO_TEST) -p 4 -parallel 8 $(or $(PKG),$(PACKAGES)) $(ARGS)
 
+# The state machines of both modes are single-threaded, and their random tests are the slowest under the race detector.
+.PHONY: test-race
+test-race: ## Run the concurrent parts of "make test" with the race detector
+	$(MAKE) test RACE=1 ARGS=-short EXCEPT='/fsm|/script'
+	$(MAKE) test RACE=1 ARGS='-run Concurrently' PKG=./fsm
+
 .PHONY: lint
 lint: ## Lint every Go module, and check go.mod and the generated codecs
 	GO='$(GO)' tools/lint

@@ -38,7 +38,7 @@ type matrix struct {
 
 func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("redis", flag.ContinueOnError)
-	all := flags.Bool("all", false, "also run the optional clients, which need more toolchains")
+	all := flags.Bool("all", false, "also run the optional clients")
 	only := flags.String("only", "", "run the clients, optional or not, whose language or name contains `text`")
 	modeList := flags.String("modes", strings.Join(modes(), ","), "run these `modes` of the server")
 	parallel := flags.Int("parallel", 6, "number of scenarios to run at a time")
