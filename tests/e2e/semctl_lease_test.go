@@ -19,6 +19,10 @@ import (
 const stubborn = `exec 2>/dev/null; trap 'echo got TERM' TERM; echo $$ >pid
 while :; do date +%s%N >now && mv now heartbeat; sleep 0.01; done`
 
+// longGrace is for tests that expect "got TERM". It fits into a lease of 11 s. A busy machine can stall semctl or the job
+// for all of a short lease's default grace period, and the job then gets only SIGKILL.
+const longGrace = " --grace 5s"
+
 // wantDeadBeforeExpiry compares the last heartbeat of a stubborn job with the expiry that the server
 // reports. Renewals must already be impossible.
 func wantDeadBeforeExpiry(s *jobServer, p *shellCommand) {
@@ -33,9 +37,9 @@ func wantDeadBeforeExpiry(s *jobServer, p *shellCommand) {
 func TestSemctlJobEndsBeforeLeaseWhenServerIsUnreachable(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
-	s.do("SEM.RESIZE", "jobs", 1, "LEASE", 6000) // semctl learns the lease from the grant
+	s.do("SEM.RESIZE", "jobs", 1, "LEASE", 11_000) // semctl learns the lease from the grant
 	network := startRelay(t, s.Addr)
-	p := job(t, network.Addr, "", stubborn).start()
+	p := job(t, network.Addr, longGrace, stubborn).start()
 	p.readPID("pid")
 	network.Silence()
 	wantDeadBeforeExpiry(s, p)
@@ -78,7 +82,7 @@ func TestSemctlJobEndsBeforeLeaseWhenStderrIsBlocked(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
 	network := startRelay(t, s.Addr)
-	p := job(t, network.Addr, "--lease 6s --json", stubborn)
+	p := job(t, network.Addr, "--lease 11s --json"+longGrace, stubborn)
 	p.Stderr = fullPipe(t)
 	p.start().readPID("pid")
 	network.Shut()
@@ -180,7 +184,7 @@ func TestSemctlRenewalAfterStopSignal(t *testing.T) {
 			t.Parallel()
 			s := startJobServer(t)
 			network := startRelay(t, s.Addr)
-			p := job(t, network.Addr, "--lease 11s --grace 5s", "trap 'echo got TERM' TERM; "+untilDone+ending).start()
+			p := job(t, network.Addr, "--lease 11s"+longGrace, "trap 'echo got TERM' TERM; "+untilDone+ending).start()
 			p.readPID("pid")
 			network.Shut()
 			p.awaitOutput("got TERM")

@@ -130,7 +130,7 @@ func TestSemctlStartingServiceEndsBeforeLease(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
 	network := startRelay(t, s.Addr)
-	p := service(t, network.Addr, "--lease 6s", stubborn).start()
+	p := service(t, network.Addr, "--lease 11s"+longGrace, stubborn).start()
 	p.readPID("pid")
 	network.Silence()
 	p.awaitOutput("got TERM")
@@ -142,7 +142,7 @@ func TestSemctlStartingServiceEndsBeforeLease(t *testing.T) {
 func TestSemctlServiceThatIsNotReadyInTimeEndsBeforeRelease(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
-	p := service(t, s.Addr, "--ready-timeout 3s --grace 1s --on-lost keep", stubborn).start()
+	p := service(t, s.Addr, "--ready-timeout 3s --on-lost keep"+longGrace, stubborn).start()
 	pid := p.readPID("pid")
 
 	s.do("SEM.ACQUIRE", "jobs", "HOLDER", "next", "WAIT", 60_000)

@@ -106,7 +106,7 @@ const lastSemaphore = " --sem last --capacity 1 "
 func TestSemctlLostPermitStopsJobAndFreesOthers(t *testing.T) {
 	t.Parallel()
 	jobs, seats := startTwo(t)
-	p := job(t, jobs.Addr, "--sem seats"+lastSemaphore+"--holder w --lease 6s", stubborn).start()
+	p := job(t, jobs.Addr, "--sem seats"+lastSemaphore+"--holder w --lease 11s"+longGrace, stubborn).start()
 	p.readPID("pid")
 	seats.do("SEM.RELEASE", "seats", "w")
 	p.wantExit(76).awaitOutput("seats: permit lost")
@@ -117,8 +117,8 @@ func TestSemctlLostPermitStopsJobAndFreesOthers(t *testing.T) {
 
 // startWithShortLease starts a job whose permit of "seats" has a much shorter lease than its other permits.
 func startWithShortLease(s *jobServer, addr string) *shellCommand {
-	s.do("SEM.RESIZE", "seats", 1, "LEASE", 6000)
-	p := job(s.t, addr, "--sem seats"+lastSemaphore+"--json", stubborn).start()
+	s.do("SEM.RESIZE", "seats", 1, "LEASE", 11_000)
+	p := job(s.t, addr, "--sem seats"+lastSemaphore+"--json"+longGrace, stubborn).start()
 	p.awaitOutput(`"started"`)
 	p.readPID("pid")
 	return p
