@@ -72,7 +72,7 @@ func TestClusterRestartsLogNoError(t *testing.T) {
 	awaitGrants()
 
 	t.Log("leadership transfer")
-	cluster.Leader().Dial().Want("OK", "SEM.NODE", "TRANSFER")
+	awaitTransfer(t, cluster.Leader(), cluster.Followers()[0].ID)
 	awaitGrants()
 
 	t.Log("rolling restart")
@@ -127,9 +127,9 @@ func TestClusterScalingLogsNoError(t *testing.T) {
 	added := testserver.Nodes{cluster.Add("--join", join), cluster.Add("--join", join)}
 	added.Start()
 	cluster.AwaitMembers(5)
-	admin := cluster.Nodes[0].Dial()
-	admin.Want("OK", "SEM.NODE", "TRANSFER", added[0].ID)
+	awaitTransfer(t, cluster.Nodes[0], added[0].ID)
 
+	admin := cluster.Nodes[0].Dial()
 	for _, n := range added {
 		admin.Want(1, "SEM.NODE", "REMOVE", n.ID)
 		n.AwaitRemoval()

@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,26 @@ import (
 
 // errUncertain stands for UNCERTAIN, the only error that a leadership transfer may cause.
 var errUncertain = errors.New("the outcome of a request is uncertain")
+
+// missedElection matches the errors of a transfer whose target has stalled for an election timeout.
+var missedElection = regexp.MustCompile(`UNCERTAIN|was elected instead`)
+
+// awaitTransfer makes the target the leader. It repeats SEM.NODE TRANSFER only if the target misses its election, which
+// happens on a busy machine.
+func awaitTransfer(t *testing.T, via *testserver.Node, target string) {
+	t.Helper()
+	reply, err := via.Query("SEM.NODE", "TRANSFER", target)
+	if err != nil && missedElection.MatchString(err.Error()) {
+		t.Logf("repeating the transfer: %v", err)
+		testutil.Await(t, func() error { // any error can occur until the cluster has a leader again
+			reply, err = via.Query("SEM.NODE", "TRANSFER", target)
+			return err
+		})
+	}
+	if err != nil || fmt.Sprint(reply) != "OK" {
+		t.Fatalf("SEM.NODE TRANSFER %s: got %v, %v, want OK", target, reply, err)
+	}
+}
 
 // CLUSTERDOWN fails this test, because nodes must hold requests until there is a new leader.
 func TestClusterAnswersDuringLeadershipTransfers(t *testing.T) {

@@ -63,7 +63,7 @@ func TestFormatsDataDirectories(t *testing.T) {
 
 				// Let the node answer that has its state from this source.
 				if cluster.Leader().ID != leader {
-					cluster.Leader().Dial().Want("OK", "SEM.NODE", "TRANSFER", leader)
+					awaitTransfer(t, cluster.Leader(), leader)
 				}
 				transcript.Play(t, filepath.Join(dir, "read.txt"), cluster.Leader().Addr)
 				transcript.Play(t, filepath.Join(dir, "read-cluster.txt"), cluster.Leader().Addr)
@@ -143,7 +143,7 @@ func freezeClusterMode(t *testing.T, dir string) {
 	n2.Launch(longLeases...)
 	cluster.Start()
 	transcript.Play(t, filepath.Join(dir, "write-cluster.txt"), n1.Addr)
-	replaceEndOfLog(cluster, n2)
+	replaceEndOfLog(t, cluster, n2)
 	transcript.Play(t, filepath.Join(dir, "write.txt"), n1.Addr, n2.Addr)
 
 	var backup bytes.Buffer
@@ -164,10 +164,11 @@ func freezeClusterMode(t *testing.T, dir string) {
 
 // replaceEndOfLog makes n a leader whose last entry reaches no other node. The next leader replaces that entry, which
 // closes n's segment.
-func replaceEndOfLog(cluster *testserver.Cluster, n *testserver.Node) {
+func replaceEndOfLog(t *testing.T, cluster *testserver.Cluster, n *testserver.Node) {
+	t.Helper()
 	cluster.AwaitMembers(3)
 	if cluster.Leader() != n {
-		cluster.Leader().Dial().Want("OK", "SEM.NODE", "TRANSFER", n.ID)
+		awaitTransfer(t, cluster.Leader(), n.ID)
 	}
 	c := n.Dial()
 	succeed(c, "SEM.INFO", "tenants") // waits until the new leader serves requests
