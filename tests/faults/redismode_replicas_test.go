@@ -150,6 +150,7 @@ func testSentinelFailover(t *testing.T, fault func(*redisd.Sentinels)) {
 	wantNoLostGrant(t, servers, s.Servers[0], func() {
 		fault(s)
 		noError(t, s.Moved(s.Servers[0]))
+		s.KeepMaster(t) // a second failover can lose writes, because the new master has no replica in sync yet
 	})
 }
 

@@ -14,8 +14,11 @@ import (
 const Master = "main"
 
 // sentinelConfig is the template for sentinel.conf. A Sentinel needs a file, because it rewrites it.
+//
+// down-after-milliseconds must be well above one second. A Sentinel dials the master at most once a second, even if the
+// address has just changed. So it could find a new master down before it has dialed it, and start a second failover.
 const sentinelConfig = `sentinel monitor %[1]s %[2]s %[3]s 2
-sentinel down-after-milliseconds %[1]s 500
+sentinel down-after-milliseconds %[1]s 2000
 sentinel failover-timeout %[1]s 3000
 sentinel parallel-syncs %[1]s 2
 `
@@ -148,8 +151,7 @@ func (s *Sentinels) Moved(old *Server) error {
 
 // KeepMaster stops the Sentinels from starting a failover. All of them must be running.
 //
-// A test that relies on the result of a failover needs this right after Moved. A Sentinel can take a second to connect to
-// the new master, which is longer than down-after-milliseconds. It then replaces that master too.
+// Call it after the last intended failover, or a stall of the machine can cause another.
 func (s *Sentinels) KeepMaster(t testing.TB) {
 	t.Helper()
 	for _, w := range s.Watchers {
