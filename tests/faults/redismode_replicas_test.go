@@ -58,7 +58,7 @@ func TestRedisModeLateSentinelsLoseNoGrant(t *testing.T) {
 	wantNoLostGrant(t, servers, p.master, func() {
 		setHellos := func(rule string) {
 			for _, node := range slices.Concat(s.Servers, late.Watchers) {
-				node.MustDo(t, "ACL", "SETUSER", "minority", rule)
+				setUser(t, node, "minority", rule)
 			}
 		}
 		setHellos("-publish")

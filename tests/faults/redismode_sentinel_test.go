@@ -143,14 +143,21 @@ func (p *partition) heal() {
 
 // setRules applies ACL rules to the user of the other side, on every node.
 func (p *partition) setRules(rules ...any) {
-	apply := func(node *redisd.Server, user string) {
-		node.MustDo(p.t, append([]any{"ACL", "SETUSER", user}, rules...)...)
-	}
 	for _, node := range p.majority {
-		apply(node, "minority")
+		setUser(p.t, node, "minority", rules...)
 	}
-	apply(p.master, "default")
-	apply(p.sentinel, "default")
+	setUser(p.t, p.master, "default", rules...)
+	setUser(p.t, p.sentinel, "default", rules...)
+}
+
+// setUser applies ACL rules to a user. It retries, because a Sentinel disconnects all clients of a node that it
+// reconfigures.
+func setUser(t *testing.T, node *redisd.Server, user string, rules ...any) {
+	t.Helper()
+	testutil.Await(t, func() error {
+		_, err := node.Do(append([]any{"ACL", "SETUSER", user}, rules...)...)
+		return err
+	})
 }
 
 // Sentinels that are down cannot have replaced a master that still has all its replicas.
