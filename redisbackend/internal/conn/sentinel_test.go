@@ -1,0 +1,59 @@
+package conn
+
+import (
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tidwall/redcon"
+)
+
+func TestHelloBetweenTwoRepliesDoesNotConfirmOldMaster(t *testing.T) {
+	t.Parallel()
+	_, c := openServer(t)
+	s := &sentinels{client: c}
+	addr := startRejoiningSentinel(t)
+
+	_, _, err := s.ask(addr, "old:6379")
+	if !contains(err, "its master is [new 6379]") {
+		t.Errorf("confirmation of the old master: got %v, want a refusal that names the new one", err)
+	}
+	if _, _, err := s.ask(addr, "new:6379"); err != nil {
+		t.Errorf("confirmation of the new master: %v", err)
+	}
+}
+
+// startRejoiningSentinel imitates a Sentinel at the end of a partition. Just after its first reply to SENTINEL, it gets a
+// hello message from its peer, and so learns of the new master. A real Sentinel cannot be timed like that.
+func startRejoiningSentinel(t *testing.T) (addr string) {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+
+	var replied atomic.Bool
+	handle := func(conn redcon.Conn, cmd redcon.Command) {
+		master, helloAge := "old", "60000"
+		if replied.Load() {
+			master, helloAge = "new", "0"
+		}
+		switch {
+		case !strings.EqualFold(string(cmd.Args[0]), "sentinel"):
+			conn.WriteError("ERR unknown command")
+			return
+		case strings.EqualFold(string(cmd.Args[1]), "sentinels"):
+			conn.WriteAny([]map[string]string{{"last-ok-ping-reply": "0", "last-hello-message": helloAge}})
+		default:
+			conn.WriteAny([]string{master, "6379"})
+		}
+		replied.Store(true)
+	}
+
+	done := make(chan error)
+	go func() { done <- redcon.Serve(listener, handle, nil, nil) }()
+	t.Cleanup(func() {
+		must(t, listener.Close())
+		must(t, <-done)
+	})
+	return listener.Addr().String()
+}
