@@ -194,6 +194,25 @@ func TestRedisModeMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
 	}
 }
 
+// The majority may have replaced the master. Just after a restart, a Sentinel claims to reach its peers all the same.
+func TestRedisModeRestartedSentinelInMinorityConfirmsNoMaster(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunSentinels(t)
+	s.KeepMaster(t)
+	c := testserver.StartRedisMode(t, s.URL(), "--hold", shortHold).Dial()
+	for _, node := range slices.Concat(s.Servers[1:], s.Watchers[1:]) {
+		node.Kill()
+	}
+	awaitNotReady(c, "it reaches only 1 of 3 Sentinels")
+
+	noError(t, s.Watchers[0].Restart())
+	wantError(c, "CLUSTERDOWN", "SEM.ACQUIRE", "k", "CAPACITY", 1)
+
+	noError(t, s.Watchers[1].Start())
+	awaitReady(c)
+	c.Acquire("k", "CAPACITY", 1)
+}
+
 // The machine of the master and of one Sentinel boots after a failover, and its network comes late. Until then, that
 // Sentinel names the old master, and at first claims to reach its peers.
 func TestRedisModeRebootedSentinelLeadsToNoSecondGrant(t *testing.T) {

@@ -9,6 +9,26 @@ import (
 	"github.com/tidwall/redcon"
 )
 
+func TestIsReached(t *testing.T) {
+	for _, test := range []struct {
+		name                     string
+		unanswered, reply, hello string
+		want                     bool
+	}{
+		{"has just replied", "0", "0", "900", true},
+		{"has replied, and a ping is on its way", "20", "1040", "900", true},
+		{"has stopped replying", "600", "1620", "900", false},
+		{"replies again, but has sent no hello", "0", "20", "9000", false},
+		{"has not replied since the start", "400", "400", "400", false},
+		{"has not replied, and the clock ticks", "400", "401", "401", false},
+	} {
+		peer := map[string]string{"last-ping-sent": test.unanswered, "last-ok-ping-reply": test.reply, "last-hello-message": test.hello}
+		if got := isReached(peer); got != test.want {
+			t.Errorf("a peer that %s: got %v, want %v", test.name, got, test.want)
+		}
+	}
+}
+
 func TestHelloBetweenTwoRepliesDoesNotConfirmOldMaster(t *testing.T) {
 	t.Parallel()
 	_, c := openServer(t)
