@@ -2,6 +2,7 @@ package conn
 
 import (
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -44,6 +45,18 @@ func TestHelloBetweenTwoRepliesDoesNotConfirmOldMaster(t *testing.T) {
 	}
 }
 
+func TestSentinelWithoutMajorityStillNamesItsPeers(t *testing.T) {
+	t.Parallel()
+	_, c := openServer(t)
+	s := &sentinels{client: c, hook: &sentinelHook{}, addrs: []string{startRejoiningSentinel(t)}}
+	s.hook.masterAddr.Store("new:6379")
+
+	wantOutcome(t, s.confirm(), "unavailable", "it reaches only 1 of 2 Sentinels")
+	if !slices.Contains(s.addrs, "127.0.0.1:1") {
+		t.Errorf("known Sentinels: got %v, want the peer too", s.addrs)
+	}
+}
+
 // startRejoiningSentinel imitates a Sentinel at the end of a partition. Just after its first reply to SENTINEL, it gets a
 // hello message from its peer, and so learns of the new master. A real Sentinel cannot be timed like that.
 func startRejoiningSentinel(t *testing.T) (addr string) {
@@ -62,7 +75,7 @@ func startRejoiningSentinel(t *testing.T) (addr string) {
 			conn.WriteError("ERR unknown command")
 			return
 		case strings.EqualFold(string(cmd.Args[1]), "sentinels"):
-			conn.WriteAny([]map[string]string{{"last-ok-ping-reply": "0", "last-hello-message": helloAge}})
+			conn.WriteAny([]map[string]string{{"ip": "127.0.0.1", "port": "1", "last-ok-ping-reply": "0", "last-hello-message": helloAge}})
 		default:
 			conn.WriteAny([]string{master, "6379"})
 		}
