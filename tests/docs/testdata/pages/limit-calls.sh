@@ -1,20 +1,22 @@
 # shellcheck shell=bash
 # Functions for the directives of docs/guides/limit-calls.md.
 
-# check_advice_for_a_rate runs a copy of tasks.py with the options that the page advises for a rate. If each of acme's
-# jobs waited for a second, its backlog would keep the three free workers from globex for 80 seconds.
+# check_advice_for_a_rate runs a copy of tasks.py with the options that the page advises for a rate. If all of acme's
+# jobs waited, they would take the eight workers, and leave none for globex. The copy's seconds of exporting and waiting
+# are hours, so that the workers stay in the state that the options lead to, however fast the machine is.
 check_advice_for_a_rate() {
   local options
   # shellcheck disable=SC2016 # the backticks are Markdown
   options=$(sed -n 's/.*has a rate, use `\([^`]*\)`.*/\1/p' docs/guides/limit-calls.md)
-  sed -e "s/wait=0/$options/" -e 's/"exports"/"rated"/' -e 's|:6379|:6379/1|' examples/celery/tasks.py >rated.py
+  sed -E -e "s/wait=0/$options/" -e 's/(wait=|sleep\()/&3600 * /' -e 's/"exports"/"rated"/' -e 's|:6379|:6379/1|' \
+    examples/celery/tasks.py >rated.py
   semctl create rated 50 --group-limit 5 --rate 10/1s
 
   ( # a subshell keeps $! for the page
     setsid celery --quiet --app rated worker --concurrency 8 &
     trap 'kill -KILL -- -$!' EXIT
-    python3 -c 'import rated; [rated.export.delay("acme", n) for n in range(250)]; rated.export.delay("globex", 0)'
-    await has_field rated in_use 6
+    python3 -c 'import rated; [rated.export.delay("acme", n) for n in range(8)]; rated.export.delay("globex", 0)'
+    await has_field rated in_use 6 && await has_field rated waiters 1
   )
 }
 
