@@ -8,6 +8,7 @@ export npm_config_offline=true npm_config_cache=$REPOSITORY/.cache/docs/npm
 export CGO_ENABLED=0 GOFLAGS=-trimpath # as in `make build`, so that Go finds the packages in its cache
 unset "${!SEMSERVER_@}" "${!SEMCTL_@}" {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
 unset ARGS MAKEFLAGS MAKELEVEL # of `make test-docs`, which a page's own make must not inherit
+unset PYTHONDONTWRITEBYTECODE  # uv installs no bytecode, so every program would compile its libraries again
 
 # The host names in the pages are this machine. It has the second address after start_network.
 ip link set lo up || exit
