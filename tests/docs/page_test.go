@@ -109,7 +109,7 @@ func repositoryFiles(t *testing.T) []string {
 // isHiddenOrGenerated reports whether a directory has no source files that a page needs.
 func isHiddenOrGenerated(dir string) bool {
 	name := filepath.Base(dir)
-	if strings.HasPrefix(name, ".") || name == "node_modules" || name == "target" {
+	if strings.HasPrefix(name, ".") || name == "node_modules" || name == "__pycache__" || name == "target" {
 		return true
 	}
 	return slices.Contains([]string{"bin", "dist", "semserver-data"}, dir)
