@@ -2,8 +2,8 @@
 # Functions for the directives of docs/guides/limit-calls.md.
 
 # check_advice_for_a_rate runs a copy of tasks.py with the options that the page advises for a rate. If all of acme's
-# jobs waited, they would take the eight workers, and leave none for globex. The copy's seconds of exporting and waiting
-# are hours, so that the workers stay in the state that the options lead to, however fast the machine is.
+# jobs waited, they would take the eight workers, and leave none for globex. The copy exports and waits for hours
+# instead of seconds, so that the result does not depend on the machine's speed.
 check_advice_for_a_rate() {
   local options
   # shellcheck disable=SC2016 # the backticks are Markdown
@@ -16,6 +16,8 @@ check_advice_for_a_rate() {
     setsid celery --quiet --app rated worker --concurrency 8 &
     trap 'kill -KILL -- -$!' EXIT
     python3 -c 'import rated; [rated.export.delay("acme", n) for n in range(8)]; rated.export.delay("globex", 0)'
+
+    # Five jobs of acme and that of globex export. One more of acme waits.
     await has_field rated in_use 6 && await has_field rated waiters 1
   )
 }
