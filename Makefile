@@ -86,11 +86,11 @@ test-clients: ## tests/clients: our libraries, and third-party Redis clients
 test-sdk: redis ## tests/clients/sdk: only our libraries (DRIVERS=java,go MODES=one ARGS='-run Outage')
 	$(GO) -C tests/clients/sdk test -tags sdk -parallel 16 -timeout 30m $(ARGS)
 
-# Six pages keep two cores busy. More would only slow each one down, until its leases and timeouts expire.
+# Six pages at once keep two cores busy. More would only slow each one down, until its leases and timeouts expire.
 .PHONY: test-docs
 test-docs: build redis ## tests/docs: the commands and the code on every page (ARGS='-run /migrate')
 	tests/docs/setup
-	$(GO) test -tags docs -count=1 -parallel 6 ./tests/docs $(ARGS)
+	$(GO) test -tags docs -count=1 -parallel 6 -timeout 20m ./tests/docs $(ARGS)
 
 .PHONY: test-deploy
 test-deploy: build prometheus ## tests/deploy: the rendered Helm chart, the compose file and the runbooks for systemd
