@@ -50,7 +50,7 @@ func TestRoundTripCreatesOnlyAFewLargeSemaphores(t *testing.T) {
 		submitted = nil
 		roundTrip(t.Context(), r, calls)
 
-		total := r.ZCard(t.Context(), env.layout.Registries()[0]).Val()
+		total := r.ZCard(t.Context(), env.caller.Layout.Registries()[0]).Val()
 		if got := total - created; got != maxAdmitted {
 			t.Fatalf("a round trip has created %d semaphores, want %d", got, maxAdmitted)
 		}

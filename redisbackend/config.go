@@ -13,16 +13,18 @@ import (
 
 // Config configures an Engine. Start from DefaultConfig.
 type Config struct {
-	// Redis holds the connection options. The engine sets the library, the watermarks, the channel and the logger.
+	// Redis holds the connection options. The engine sets the library, the watermarks, the channels and the logger.
 	Redis  conn.Options
 	Prefix string // starts the names of all keys and channels
 	Limits semaphore.Limits
 	// Hold is how long a request without WAIT is retried while Redis is unavailable.
 	Hold time.Duration
-	// ReconcileEvery is how often the reconciler starts a pass, unless one is still running.
+	// ReconcileEvery is how often the server starts a walk over all semaphores, unless one is still running.
 	ReconcileEvery time.Duration
-	// ReconcileGrace is how long the List of free permits must stay untouched before the reconciler restores missing ones.
+	// ReconcileGrace is how long the List of free permits must stay untouched before missing ones are replenished.
 	ReconcileGrace time.Duration
+	// NoRestore makes every loss of data a new start.
+	NoRestore bool
 	// Expired is called for each lease that a call of this server finds expired. It must not block.
 	Expired func(semaphore.Expiry)
 	// Changed is called for each change that a call of this server makes. It must not block.

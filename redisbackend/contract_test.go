@@ -20,7 +20,7 @@ func openForContract(t *testing.T, url string) *Engine {
 func TestContract(t *testing.T) {
 	t.Parallel()
 	for name, backend := range map[string]func(*testing.T) semaphore.Backend{
-		"standalone": func(t *testing.T) semaphore.Backend { return openForContract(t, redisd.Run(t).URL()) },
+		"standalone": func(t *testing.T) semaphore.Backend { return openForContract(t, runNamedRedis(t).URL()) },
 		"sentinel": func(t *testing.T) semaphore.Backend {
 			return openForContract(t, redisd.RunSentinels(t).URL())
 		},
@@ -28,7 +28,7 @@ func TestContract(t *testing.T) {
 			return openForContract(t, redisd.RunCluster(t).URL())
 		},
 		"three servers": func(t *testing.T) semaphore.Backend {
-			url := redisd.Run(t).URL()
+			url := runNamedRedis(t).URL()
 			return &roundRobin{engines: []*Engine{openForContract(t, url), openForContract(t, url), openForContract(t, url)}}
 		},
 	} {

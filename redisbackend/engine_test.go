@@ -1,17 +1,14 @@
 package redisbackend
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	metrics "github.com/prometheus/client_golang/prometheus/testutil"
-	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testutil"
@@ -27,7 +24,7 @@ func TestCloseAnswersWaitersAndLaterRequests(t *testing.T) {
 		semaphore.CodeShutdown:  func(*redisd.Server) {},
 		semaphore.CodeUncertain: (*redisd.Server).Kill,
 	} {
-		r := redisd.Run(t)
+		r := runNamedRedis(t)
 		e := open(t, r.URL())
 		one(e, acquire("x", 0))
 		waiting := one(e, acquire("y", time.Hour))
@@ -39,7 +36,7 @@ func TestCloseAnswersWaitersAndLaterRequests(t *testing.T) {
 }
 
 func TestCloseLetsTheWatermarkExpire(t *testing.T) {
-	r := redisd.Run(t)
+	r := runNamedRedis(t)
 	e := open(t, r.URL())
 	e.Close()
 	if ttl := r.MustDo(t, "PTTL", "sem::writes:"+e.env.caller.ID).(int64); ttl < 0 {
@@ -62,7 +59,7 @@ func TestSilentRedisDoesNotHoldUpALoneCaller(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			r := redisd.Run(t)
+			r := runNamedRedis(t)
 			e := open(t, r.URL(), func(c *Config) {
 				c.Redis.Timeout = time.Hour
 				c.Hold = tt.hold
@@ -85,7 +82,7 @@ func TestSilentRedisDoesNotHoldUpALoneCaller(t *testing.T) {
 }
 
 func TestLimitsApplyAcrossSemaphores(t *testing.T) {
-	e := open(t, redisd.Run(t).URL(), func(c *Config) { c.Limits.MaxWaitersAll, c.Limits.MaxSemaphores = 1, 2 })
+	e := open(t, runNamedRedis(t).URL(), func(c *Config) { c.Limits.MaxWaitersAll, c.Limits.MaxSemaphores = 1, 2 })
 	paused := &semaphore.Template{Capacity: semaphore.SomeInt(0)}
 	wait := func(key string) semaphore.Reply {
 		return one(e, semaphore.Acquire{Key: key, Holder: "x", Permits: 1, Wait: time.Hour, Template: paused})
@@ -102,7 +99,7 @@ func TestLimitsApplyAcrossSemaphores(t *testing.T) {
 
 // Tokens that are ahead of the clock go back when Redis loses its data.
 func TestMinTokenDoesNotRaiseTheTokensOfOtherSemaphores(t *testing.T) {
-	e := open(t, redisd.Run(t).URL())
+	e := open(t, runNamedRedis(t).URL())
 	token := func(key string) int64 {
 		request := semaphore.Acquire{Key: key, Holder: "x", Permits: 1, Create: true, Capacity: 1}
 		return one(e, request).Value.(*semaphore.Grant).Token
@@ -124,7 +121,7 @@ func TestMinTokenDoesNotRaiseTheTokensOfOtherSemaphores(t *testing.T) {
 }
 
 func TestTokensIncreaseAfterRedisHasLostItsDataAndItsClockHasGoneBack(t *testing.T) {
-	e := open(t, redisd.Run(t).URL())
+	e := open(t, runNamedRedis(t).URL())
 	seen := time.Now().Add(time.Hour).UnixMicro()
 	e.env.raiseTokenFloor(seen) // as a grant does
 	if got := one(e, acquire("x", 0)).Value.(*semaphore.Grant).Token; got <= seen {
@@ -133,7 +130,7 @@ func TestTokensIncreaseAfterRedisHasLostItsDataAndItsClockHasGoneBack(t *testing
 }
 
 func TestFullRedisRejectsAcquiresOnlyWhileItIsFull(t *testing.T) {
-	r := redisd.Run(t)
+	r := runNamedRedis(t)
 	e := open(t, r.URL())
 	one(e, acquire("x", 0))
 
@@ -151,7 +148,7 @@ func TestFullRedisRejectsAcquiresOnlyWhileItIsFull(t *testing.T) {
 
 // Redis hands a pushed permit straight to a blocked client, so the server has to be among those.
 func TestRawClientsDoNotStarveTheQueue(t *testing.T) {
-	r := redisd.Run(t)
+	r := runNamedRedis(t)
 	e := open(t, r.URL())
 	one(e, semaphore.Create{Key: "k", Capacity: 1})
 	r.MustDo(t, "EVAL", "redis.call('RPOP', 'sem:k:permits'); redis.call('ZADD', 'sem:k:holders', 'inf', 'raw')", 0)
@@ -169,7 +166,7 @@ func TestRawClientsDoNotStarveTheQueue(t *testing.T) {
 
 func TestTokensFarAheadOfTheClockAreLoggedOnce(t *testing.T) {
 	var log testutil.LogBuffer
-	e := open(t, redisd.Run(t).URL(), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	e := open(t, runNamedRedis(t).URL(), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	for _, c := range []struct {
 		lead     time.Duration
 		warnings int
@@ -187,7 +184,7 @@ func TestTokensFarAheadOfTheClockAreLoggedOnce(t *testing.T) {
 func TestPacedQueueKeepsMovingWhenAServerDies(t *testing.T) {
 	t.Parallel()
 	const waiters = 150
-	url := redisd.Run(t).URL()
+	url := runNamedRedis(t).URL()
 	dying := open(t, url)
 	survivors := []*Engine{open(t, url), open(t, url)}
 
@@ -216,9 +213,12 @@ func TestPacedQueueKeepsMovingWhenAServerDies(t *testing.T) {
 	}
 }
 
+// walkBatch is that of package upkeep.
+const walkBatch = 500
+
 func TestReconcilerVisitsEveryPageAndCountsItsWork(t *testing.T) {
 	t.Parallel()
-	r, m := redisd.Run(t), NewMetrics(nil)
+	r, m := runNamedRedis(t), NewMetrics(nil)
 	e := open(t, r.URL(), func(c *Config) {
 		c.ReconcileEvery, c.ReconcileGrace, c.Metrics = 100*time.Millisecond, 100*time.Millisecond, m
 	})
@@ -229,67 +229,25 @@ func TestReconcilerVisitsEveryPageAndCountsItsWork(t *testing.T) {
 	r.Do("RPOP", fmt.Sprint("sem:", walkBatch, ":permits"))
 	one(e, semaphore.Acquire{Key: "1", Holder: "x", Permits: 1, Lease: time.Millisecond})
 	one(e, semaphore.Create{Key: "idle", Settings: semaphore.Settings{Idle: semaphore.Some(time.Millisecond)}})
-	for _, counter := range []prometheus.Counter{m.granted, m.expired, m.removed, m.reconciled} {
+	for _, counter := range []prometheus.Counter{m.granted, m.upkeep.Expired, m.upkeep.Deleted, m.reconciled} {
 		testutil.Until(t, counter.Desc().String(), func() bool { return metrics.ToFloat64(counter) == 1 })
 	}
 }
 
-// afterEachPipeline is a hook of a Redis client.
-type afterEachPipeline func()
-
-func (afterEachPipeline) DialHook(next redis.DialHook) redis.DialHook          { return next }
-func (afterEachPipeline) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
-
-func (f afterEachPipeline) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, commands []redis.Cmder) error {
-		defer f()
-		return next(ctx, commands)
-	}
-}
-
-func TestReconcilerPassEndsWhileNewNamesKeepComing(t *testing.T) {
-	t.Parallel()
-	r, m := redisd.Run(t), NewMetrics(nil)
-	e := open(t, r.URL(), func(c *Config) { c.ReconcileEvery, c.Metrics = time.Hour, m })
-	created := 0
-	createIdle := func(count int) {
-		for range count {
-			one(e, semaphore.Create{Key: fmt.Sprint(created), Settings: semaphore.Settings{Idle: semaphore.Some(time.Millisecond)}})
-			created++
-		}
-	}
-	const existing = walkBatch + 1
-	createIdle(existing)
-
-	client := redis.NewClient(&redis.Options{Addr: r.Addr})
-	defer client.Close()
-	if err := client.Ping(t.Context()).Err(); err != nil { // its handshake is a pipeline too
-		t.Fatal(err)
-	}
-	client.AddHook(afterEachPipeline(func() {
-		if created < 4*walkBatch { // or this test would not end either
-			createIdle(walkBatch / 2)
-		}
-	}))
-	if err := newReconciler(e.replenisher, client).pass(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if got := metrics.ToFloat64(m.removed); got != existing {
-		t.Errorf("the pass has deleted %v semaphores, want the %d that existed when it began", got, existing)
-	}
-}
-
 func TestReconcilerYieldsToAnotherServer(t *testing.T) {
-	r, m := redisd.Run(t), NewMetrics(nil)
-	configure := func(c *Config) { c.ReconcileEvery, c.Metrics = time.Hour, m }
-	for _, e := range []*Engine{open(t, r.URL(), configure), open(t, r.URL(), configure)} {
-		if err := newReconciler(e.replenisher, e.client.Redis()).pass(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+	t.Parallel()
+	r, m := runNamedRedis(t), NewMetrics(nil)
+	r.MustDo(t, "SET", "sem::reconciler", "another server")
+	e := open(t, r.URL(), func(c *Config) { c.ReconcileEvery, c.Metrics = 100*time.Millisecond, m })
+	one(e, semaphore.Create{Key: "k", Capacity: 1})
+
+	walks := r.Calls("zrange")
+	testutil.Until(t, "the server has walked several times", func() bool { return r.Calls("zrange") > walks+10 })
+	if got := metrics.ToFloat64(m.upkeep.Passes); got != 0 {
+		t.Errorf("got %v passes, want none", got)
 	}
-	if got := metrics.ToFloat64(m.passes); got != 1 {
-		t.Errorf("got %v passes, want 1", got)
-	}
+	r.MustDo(t, "DEL", "sem::reconciler")
+	testutil.Until(t, "the server reconciles", func() bool { return metrics.ToFloat64(m.upkeep.Passes) > 0 })
 }
 
 func TestFullServerGrantsAgainWhenItsHoldersAreGone(t *testing.T) {
@@ -307,7 +265,7 @@ func TestFullServerGrantsAgainWhenItsHoldersAreGone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			url := redisd.Run(t).URL()
+			url := runNamedRedis(t).URL()
 			e := open(t, url, func(cfg *Config) { cfg.Limits.MaxMemory = 1 })
 			take := func(key string) error {
 				return one(e, semaphore.Acquire{Key: key, Holder: "h", Permits: 1, Lease: time.Hour, Create: true, Capacity: 1}).Err
@@ -323,7 +281,6 @@ func TestFullServerGrantsAgainWhenItsHoldersAreGone(t *testing.T) {
 			if err := take("next"); err != nil {
 				t.Error(err)
 			}
-			wantExactUsage(t, e.env.memory)
 		})
 	}
 }
@@ -332,66 +289,4 @@ func TestFullServerGrantsAgainWhenItsHoldersAreGone(t *testing.T) {
 func awaitRoom(t *testing.T, e *Engine) {
 	t.Helper()
 	testutil.Until(t, "the server has room", func() bool { return !e.OutOfMemory() })
-}
-
-// wantExactUsage counts the mirrors again. A count that drifts upward would end with a server that grants nothing.
-func wantExactUsage(t *testing.T, m *memory) {
-	t.Helper()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var want int64
-	for _, r := range m.byName {
-		for _, s := range r.slots {
-			want += s.size()
-		}
-	}
-	if got := m.used.Load(); got != want {
-		t.Errorf("the memory counts %d bytes, but has %d", got, want)
-	}
-}
-
-func TestMemoryKeepsOnlyWhatWouldBeMissed(t *testing.T) {
-	r := redisd.Run(t)
-	e := open(t, r.URL())
-	other := open(t, r.URL())
-	take := func(e *Engine, key, holder string) {
-		one(e, semaphore.Acquire{Key: key, Holder: holder, Permits: 1, Lease: time.Hour, Create: true, Capacity: 2})
-	}
-	take(e, "held", "stays")
-	for i := range 100 {
-		holder := fmt.Sprint(i)
-		take(e, "held", holder)
-		one(other, semaphore.Release{Key: "held", Holder: holder})
-		take(e, "unused"+holder, holder)
-		one(e, semaphore.Release{Key: "unused" + holder, Holder: holder})
-	}
-	one(e, semaphore.Create{Key: "explicit", Capacity: 1})
-	one(e, semaphore.Create{Key: "deleted", Capacity: 1})
-	one(other, semaphore.Delete{Key: "deleted"})
-	take(other, "foreign", "x")
-
-	one(e, semaphore.Acquire{Key: "persistent", Holder: "x", Permits: 1, Lease: semaphore.Persist, Create: true, Capacity: 1})
-	one(e, semaphore.Release{Key: "persistent", Holder: "x"})
-
-	recheck := rechecker{env: e.env, client: e.client}
-	wantAfterRefreshes := func(want string) {
-		t.Helper()
-		for range idleRefreshes + 2 {
-			if err := recheck.refresh(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got := slices.Sorted(slices.Values(e.env.memory.names())); fmt.Sprint(got) != want {
-			t.Errorf("the memory has %v, want %s", got, want)
-		}
-		wantExactUsage(t, e.env.memory)
-	}
-	wantAfterRefreshes("[deleted explicit held persistent]")
-	if err := recheck.discover(t.Context(), 0); err != nil {
-		t.Fatal(err)
-	}
-	wantAfterRefreshes("[explicit foreign held]")
-	if held, _ := e.env.memory.backup("held"); len(held.sightings) != 1 || held.sightings[0].Holder() != "stays" {
-		t.Errorf("got the grants %+v, want only that of stays", held.sightings)
-	}
 }

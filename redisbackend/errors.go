@@ -4,10 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/semserver/semserver/redisbackend/internal/conn"
-	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -31,22 +28,7 @@ func rejection(err error) error {
 	return semaphore.Errorf(semaphore.CodeBackend, "Redis rejected the request: %s", rejected.Reply)
 }
 
-// isMigrating reports whether Redis has refused a command because it is moving the command's hash slot.
-func isMigrating(err error) bool { return errors.Is(conn.Classify(err), conn.ErrMigrating) }
-
-// isDamaged reports whether a call has failed because of what one semaphore's keys contain. A retry would fail too.
-func isDamaged(err error) bool {
-	if _, isRefusal := errors.AsType[*semaphore.Error](err); isRefusal {
-		return true
-	}
-	if rejected, ok := errors.AsType[*conn.RejectedError](err); ok {
-		return strings.HasPrefix(rejected.Reply, "WRONGTYPE ") || strings.HasSuffix(rejected.Reply, script.UnknownFormat)
-	}
-	_, isLuaError := errors.AsType[redis.Error](err)
-	return isLuaError || errors.Is(err, script.ErrBadRecord)
-}
-
-// migrationError converts an error for which isMigrating is true into the error that the client gets.
+// migrationError converts an error for which conn.IsMigrating is true into the error that the client gets.
 func migrationError(err error) error {
 	return semaphore.Errorf(semaphore.CodeDown, "%s; the request was not applied", oneLine(err))
 }

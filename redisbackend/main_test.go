@@ -5,11 +5,24 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// unconnectedEnv returns the state for workers whose calls the test sends itself.
+func unconnectedEnv(cfg Config) *env {
+	cfg.Redis.Target = conn.Target{Addrs: []string{"unused"}}
+	e, err := newEngine(cfg)
+	if err != nil {
+		panic(err)
+	}
+	e.halt()
+	e.client.Close()
+	return e.env
+}
 
 // open returns an engine that is closed at the end of the test. It is patient with Redis, which can stall on a busy
 // machine: no call times out, and a Waiting always means that Redis has queued the request.
@@ -29,7 +42,15 @@ func open(t testing.TB, url string, configure ...func(*Config)) *Engine {
 	if err != nil {
 		t.Fatal(err)
 	}
+	e.keeper.AwaitReady(t.Context())
 	e.env.maxBlocking = testutil.Timeout
 	t.Cleanup(func() { e.Close() })
 	return e
+}
+
+// runNamedRedis starts a Redis whose data has an old name. That spares the first server its wait for others.
+func runNamedRedis(t testing.TB) *redisd.Server {
+	r := redisd.Run(t)
+	r.MustDo(t, "SET", "sem::birth", 1)
+	return r
 }

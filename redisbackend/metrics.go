@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/semserver/semserver/redisbackend/internal/script"
+	"github.com/semserver/semserver/redisbackend/internal/upkeep"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -23,18 +24,11 @@ type Metrics struct {
 	granted   prometheus.Counter
 	released  prometheus.Counter
 	timedOut  prometheus.Counter
-	expired   prometheus.Counter
 	revoked   prometheus.Counter
 	uncertain prometheus.Counter
 
-	passes      prometheus.Counter
-	passSeconds prometheus.Histogram
-	reconciled  prometheus.Counter
-	removed     prometheus.Counter
-
-	restoredSemaphores prometheus.Counter
-	restoredPermits    prometheus.Counter
-	unrestored         prometheus.Counter
+	reconciled prometheus.Counter
+	upkeep     upkeep.Metrics
 }
 
 // NewMetrics creates and registers the metrics of one Engine.
@@ -64,22 +58,26 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		granted:   counter("semserver_backend_grants_total", "Grants made through this server."),
 		released:  counter("semserver_backend_releases_total", "Grants released through this server."),
 		timedOut:  counter("semserver_backend_wait_timeouts_total", "Waits at this server that ended without a grant."),
-		expired:   counter("semserver_expirations_total", "Leases that expired."),
 		revoked:   counter("semserver_backend_grants_revoked_total", "Grants revoked because they never reached their client."),
 		uncertain: counter("semserver_uncertain_requests_total", "Requests that got UNCERTAIN, because their outcome was not known in time."),
 
-		passes: counter("semserver_reconcile_passes_total", "Reconciler passes completed."),
-		passSeconds: factory.NewHistogram(prometheus.HistogramOpts{
-			Name:    "semserver_reconcile_pass_duration_seconds",
-			Help:    "Duration of a reconciler pass.",
-			Buckets: prometheus.ExponentialBuckets(0.01, 2, 16),
-		}),
-		reconciled: counter("semserver_permits_reconciled_total", "Permits restored by SEM.RECONCILE and the reconciler."),
-		removed:    counter("semserver_idle_semaphores_deleted_total", "Semaphores deleted because they were idle."),
+		reconciled: counter("semserver_permits_reconciled_total", "Missing permits replenished by SEM.RECONCILE and the reconciler."),
 
-		restoredSemaphores: counter("semserver_redis_restored_semaphores_total", "Semaphores that this server has restored after Redis lost them."),
-		restoredPermits:    counter("semserver_redis_restored_permits_total", "Held permits that this server has restored after Redis lost them."),
-		unrestored:         counter("semserver_redis_unrestored_grants_total", "Grants that could not be restored after Redis lost them."),
+		upkeep: upkeep.Metrics{
+			Expired: counter("semserver_expirations_total", "Leases that expired."),
+
+			Passes: counter("semserver_reconcile_passes_total", "Reconciler passes completed."),
+			PassSeconds: factory.NewHistogram(prometheus.HistogramOpts{
+				Name:    "semserver_reconcile_pass_duration_seconds",
+				Help:    "Duration of a reconciler pass.",
+				Buckets: prometheus.ExponentialBuckets(0.01, 2, 16),
+			}),
+			Deleted: counter("semserver_idle_semaphores_deleted_total", "Semaphores deleted because they were idle."),
+
+			RestoredSemaphores: counter("semserver_redis_restored_semaphores_total", "Semaphores that this server has restored after Redis lost them."),
+			RestoredPermits:    counter("semserver_redis_restored_permits_total", "Held permits that this server has restored after Redis lost them."),
+			Unrestored:         counter("semserver_redis_unrestored_grants_total", "Grants that could not be restored after Redis lost them."),
+		},
 	}
 }
 
@@ -91,7 +89,7 @@ func (m *Metrics) registerGauges(waiters func() int64, ready func() error) {
 	gauge("semserver_waiters", "Requests waiting at this server.", func() float64 {
 		return float64(waiters())
 	})
-	gauge("semserver_ready", "1 while Redis is usable.", func() float64 {
+	gauge("semserver_ready", "1 while Redis is usable, and the server has read all semaphores.", func() float64 {
 		if ready() != nil {
 			return 0
 		}
@@ -108,7 +106,7 @@ func (m *Metrics) registerMemory(used func() int64, quota int64) {
 	m.factory.NewGauge(opts).Set(float64(quota))
 }
 
-// registerLostWrites registers the count of losses that the connection to Redis has detected.
+// registerLostWrites registers the count of losses that the health checks have detected.
 func (m *Metrics) registerLostWrites(count func() int64) {
 	opts := prometheus.CounterOpts{
 		Name: "semserver_redis_write_losses_total",
@@ -129,11 +127,6 @@ func (m *Metrics) registerAwaitedReplicas(count func() int) {
 func (m *Metrics) countCall(took time.Duration, requests int) {
 	m.callSeconds.Observe(took.Seconds())
 	m.callRequests.Observe(float64(requests))
-}
-
-func (m *Metrics) countPass(took time.Duration) {
-	m.passes.Inc()
-	m.passSeconds.Observe(took.Seconds())
 }
 
 func (m *Metrics) countReply(request any, r semaphore.Reply) {

@@ -3,6 +3,8 @@ package redisbackend
 import (
 	"slices"
 	"time"
+
+	"github.com/semserver/semserver/redisbackend/internal/conn"
 )
 
 const (
@@ -24,7 +26,7 @@ type migration struct {
 // trackMigration updates w.migration with the error of a failed call. Once the slot is stuck, it unblocks the
 // worker's requests.
 func (w *worker) trackMigration(err error) {
-	if !isMigrating(err) {
+	if !conn.IsMigrating(err) {
 		w.migration = migration{}
 		return
 	}

@@ -6,12 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/semaphore"
 )
 
 func TestGroupsAreRejectedAndChangeNothing(t *testing.T) {
-	e := open(t, redisd.Run(t).URL())
+	e := open(t, runNamedRedis(t).URL())
 	one(e, semaphore.Create{Key: "k", Capacity: 1})
 	groupLimit := semaphore.Settings{GroupLimit: semaphore.SomeInt(1)}
 	for _, tt := range []struct {
@@ -40,7 +39,7 @@ func TestGroupsAreRejectedAndChangeNothing(t *testing.T) {
 }
 
 func TestUserOfNamedGroupsCannotRelease(t *testing.T) {
-	e := open(t, redisd.Run(t).URL())
+	e := open(t, runNamedRedis(t).URL())
 	one(e, semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: time.Hour, Create: true, Capacity: 1})
 
 	replies := e.Do([]semaphore.Request{

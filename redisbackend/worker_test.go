@@ -27,7 +27,7 @@ func timedOutWorker(waiters int) *worker {
 	cfg := DefaultConfig(conn.Target{})
 	cfg.Metrics = NewMetrics(nil)
 	cfg.Logger = slog.Default()
-	env, _ := newEnv(cfg)
+	env := unconnectedEnv(cfg)
 	w := newWorker(env, "k")
 	for i := range waiters {
 		o := &op{Op: script.Op{Request: acquire(fmt.Sprint(i), time.Second)}, batch: new(sync.WaitGroup), sent: true}

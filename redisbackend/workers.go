@@ -7,6 +7,7 @@ import (
 
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
+	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -131,7 +132,7 @@ func (ws *workers) each(visit func(*worker)) {
 // run drives deadlines, retries and heartbeats, and removes idle workers. When ctx is done, it fails all requests.
 func (ws *workers) run(ctx context.Context) {
 	var elapsed time.Duration
-	for sleep(ctx, tickInterval) {
+	for timing.Sleep(ctx, tickInterval, nil) {
 		elapsed += tickInterval
 		heartbeat := elapsed%heartbeatInterval == 0
 		now := time.Now()
@@ -162,17 +163,8 @@ func (ws *workers) drain(ctx context.Context) {
 				busy = true
 			}
 		})
-		if !busy || !sleep(ctx, drainInterval) {
+		if !busy || !timing.Sleep(ctx, drainInterval, nil) {
 			return
 		}
 	}
-}
-
-// sleep waits for d, and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

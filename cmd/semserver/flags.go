@@ -127,7 +127,8 @@ func (c *config) redisFlags() *pflag.FlagSet {
 	f.Var(text(&r.Redis.ServerName, "NAME"), "redis-server-name", "Name to expect in Redis's certificate (default: the dialed host)")
 	f.Var(duration(&r.Redis.Timeout), "redis-timeout", "Timeout for connecting to Redis and for each reply")
 	f.BoolVar(&r.Redis.IgnoreReplicas, "redis-ignore-replicas", false, "Answer before Redis's replicas have a grant; faster, but a failover can then exceed a limit")
+	f.BoolVar(&r.NoRestore, "redis-no-restore", false, "Start anew when Redis loses data, as after FLUSHDB between tests; a crash of Redis can then exceed a limit")
 	testFlag(f, duration(&r.ReconcileEvery), "reconcile-every", "Interval between checks for lost permits")
-	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore's List of free permits must stay unchanged before its lost permits are restored; a busy one takes 21 times as long")
+	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore's List of free permits must stay unchanged before its lost permits are replenished; a busy one takes 21 times as long")
 	return f
 }

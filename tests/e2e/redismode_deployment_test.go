@@ -62,6 +62,21 @@ func TestRedisModeShardedRedisBehindOneAddress(t *testing.T) {
 	waiter.Granted()
 }
 
+// Some managed Clusters ignore the flag that lets a function write to another hash slot.
+func TestRedisModeNamesThePrefixIfCallsMustDeclareAllKeys(t *testing.T) {
+	t.Parallel()
+	c := redisd.RunCluster(t)
+	const flag = "'allow-cross-slot-keys', "
+	strict := testserver.Config{Redis: c.URL(), Binary: testserver.PatchServer(t, flag, strings.Repeat(" ", len(flag)))}
+
+	server := strict.New(t)
+	server.Launch("--redis-timeout", "10s")
+	server.AwaitFailure("--redis-prefix '{sem}:'")
+
+	strict.Flags = []string{"--redis-prefix", "{sem}:"}
+	strict.Start(t).Dial().Acquire("k", "CAPACITY", 1)
+}
+
 func TestRedisModeNamesThePrefixIfItsKeysAreForbidden(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/redismode"
+	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
@@ -18,7 +20,7 @@ import (
 const redisRound = 15 * time.Second
 
 func redisFaults() []fault {
-	return []fault{flushRedis, emptyRedis, rollBackRedis, rollBackRedis, loseTwice, restartGracefully}
+	return []fault{flushRedis, emptyRedis, rollBackRedis, rollBackRedis, loseTwice, drainMachine, deleteKey, deleteKey, restartGracefully}
 }
 
 // TestRedisModeRandomLosses holds Redis mode to the rules of cluster mode, on a Redis without an append-only file. It
@@ -53,7 +55,7 @@ func runRedisRound(t *testing.T, seed uint64) (losses int64) {
 	cfg := round{nodes: 2 + int(seed%2), seed: seed, duration: redisRound, faults: redisFaults()}
 	redis := redisd.Run(t)
 
-	// The round's own grants are short, and its servers have seen them. This one is known only from a recheck.
+	// The round's own grants are short, and its servers have seen them. This one is known only from their first walk.
 	predecessor := testserver.StartRedisMode(t, redis.URL())
 	inherited := predecessor.Dial().Acquire("inherited", "CAPACITY", 1, "LEASE", forever)
 	predecessor.Stop()
@@ -63,7 +65,9 @@ func runRedisRound(t *testing.T, seed uint64) (losses int64) {
 		n.Number = i + 1
 	}
 	r.redis = redis
+	stopRawClients := startRawClients(t, redis, r.nodes[0])
 	r.run()
+	stopRawClients()
 
 	if got := r.nodes[0].Dial().MustDo("SEM.CHECK", "inherited", inherited.Holder, inherited.Token); got != int64(1) {
 		t.Errorf("the grant of a server that was replaced is lost: got %v", got)
@@ -113,6 +117,77 @@ func loseTwice(r *runner) (string, []int) {
 	noError(r.T, r.redis.Restart())
 	r.awaitRestore()
 	return "flushed Redis, and restarted Redis from a snapshot of the restore", nil
+}
+
+// drainMachine kills Redis together with a server that has been idle for a second.
+func drainMachine(r *runner) (string, []int) {
+	name := fmt.Sprint("drained ", r.history.Now())
+	idle := testserver.StartRedisMode(r.T, r.redis.URL())
+	grant, err := resptest.AsGrant(retry(idle.Dial(), "SEM.ACQUIRE", name, "CAPACITY", 1, "LEASE", forever))
+	noError(r.T, err)
+	time.Sleep(time.Second)
+
+	r.redis.Kill()
+	idle.Kill()
+	noError(r.T, r.redis.RestartEmpty())
+	r.awaitRestore()
+	if got := retry(r.randomNode().Dial(), "SEM.RELEASE", name, grant.Holder, "TOKEN", grant.Token); got != int64(1) {
+		r.Errorf("the grant of a server that died with Redis is lost: got %v", got)
+	}
+	return "killed Redis and an idle server", nil
+}
+
+// deleteKey deletes one key of each semaphore, as an eviction would.
+func deleteKey(r *runner) (string, []int) {
+	keys := []string{"meta", "holders", "grants", "slots"}
+	command := []any{"DEL", "sem:k:" + keys[r.random.IntN(len(keys))]}
+	for _, s := range semaphores() {
+		command = append(command, "sem:"+s.Key+":"+keys[r.random.IntN(len(keys))])
+	}
+	r.redis.MustDo(r.T, command...)
+	for _, s := range semaphores() {
+		retry(r.randomNode().Dial(), "SEM.INFO", s.Key)
+	}
+	return fmt.Sprint("made Redis run ", command), nil
+}
+
+// startRawClients lets raw clients share k with a holder of the servers. Nobody restores their grants, so they may exceed
+// the limit after a loss. But the holder must keep its permit, and the others must add up again in the end.
+func startRawClients(t *testing.T, redis *redisd.Server, server *testserver.Node) (stop func()) {
+	const capacity = 3
+	const release = "if redis.call('ZREM', 'sem:k:holders', ARGV[1]) == 1 then redis.call('RPUSH', 'sem:k:permits', 'permit') end"
+	c := server.Dial()
+	c.Want("OK", "SEM.CREATE", "k", capacity)
+	held := c.Acquire("k", "LEASE", forever)
+
+	var isStopped atomic.Bool
+	var clients sync.WaitGroup
+	for i := range capacity {
+		clients.Go(func() {
+			for ; !isStopped.Load(); time.Sleep(20 * time.Millisecond) {
+				if permit, _ := redis.Do("RPOP", "sem:k:permits"); permit != nil {
+					redis.Do("ZADD", "sem:k:holders", time.Now().Add(time.Second).UnixMilli(), i)
+					time.Sleep(20 * time.Millisecond)
+					redis.Do("EVAL", release, 0, i)
+				}
+			}
+		})
+	}
+	halt := func() {
+		isStopped.Store(true)
+		clients.Wait()
+	}
+	t.Cleanup(halt)
+
+	return func() {
+		halt()
+		c := server.Dial()
+		c.Want(1, "SEM.RELEASE", "k", held.Holder, "TOKEN", held.Token)
+		testutil.Await(t, func() error {
+			c.MustDo("SEM.RECONCILE", "k")
+			return c.CheckUsage("k", 0, capacity, 0)
+		})
+	}
 }
 
 // awaitRestore waits until all servers answer again.

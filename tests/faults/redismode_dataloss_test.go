@@ -3,6 +3,7 @@ package faults
 import (
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,9 +23,6 @@ const (
 	lostWrites = "Redis has lost acknowledged writes"
 	restored   = "restored the data that Redis had lost"
 )
-
-// recheckTime is how long a server may take to learn what has happened without it.
-const recheckTime = 12 * time.Second
 
 // A dataLoss is a Redis that is going to lose the writes of the hash slot of k.
 type dataLoss struct {
@@ -425,11 +423,139 @@ func TestRedisModeChangesAtAServerThatHasGoneStayInForce(t *testing.T) {
 	names := []string{"released", "resized", "deleted", "deleted unseen", "held"}
 	before := describeAll(goes, names)
 	servers[1].Stop()
-	time.Sleep(recheckTime)
 
 	noError(t, r.Restart())
 	wantDescriptions(stays, names, before)
 	stays.Acquire("released unseen")
+}
+
+// The servers are of different builds, so each has a library and a gate of its own.
+func TestRedisModeTwoVersionsRestoreTogether(t *testing.T) {
+	t.Parallel()
+	const locks = 500
+	r := redisd.Run(t)
+	granting := testserver.StartRedisMode(t, r.URL()).Dial()
+	nextVersion := testserver.PatchServer(t, "-- main.lua executes", "-- main.lua EXECUTES")
+	asked := testserver.Config{Redis: r.URL(), Binary: nextVersion}.Start(t).Dial()
+	for i := range locks {
+		granting.Acquire(i, "CAPACITY", 1, "LEASE", forever)
+	}
+
+	r.MustDo(t, "FLUSHALL")
+	for i := locks - 1; i >= 0; i-- {
+		if got := retry(asked, "SEM.ACQUIRE", i, "CAPACITY", 1); got != nil {
+			t.Fatalf("second acquire of the held lock %d: got %v, want no grant", i, got)
+		}
+	}
+}
+
+// A new server finds Redis empty, and has granted a permit by the time that the old server is back.
+func TestRedisModeOldServerRestoresIntoTheDataOfANewOne(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	p, url := startProxy(t, r)
+	old := testserver.StartRedisMode(t, url)
+	c := old.Dial()
+	c.Want("OK", "SEM.CREATE", "k", 2)
+	c.Acquire("k", "HOLDER", "overtaken", "LEASE", forever)
+	c.Acquire("k", "HOLDER", "restored", "LEASE", forever)
+	c.Acquire("untouched", "CAPACITY", 1, "LEASE", forever)
+	p.Shut()
+	noError(t, r.RestartEmpty())
+
+	young := testserver.StartRedisMode(t, r.URL()).Dial()
+	young.Acquire("k", "CAPACITY", 9, "HOLDER", "new", "LEASE", forever)
+	p.Restore()
+	old.AwaitLog(restored)
+	wantLogged(t, old, "cannot restore a permit")
+
+	for _, name := range []string{"k", "untouched"} {
+		if got := retry(young, "SEM.ACQUIRE", name, "CAPACITY", 9); got != nil {
+			t.Errorf("%s has granted %v", name, got)
+		}
+	}
+	young.Want(1, "SEM.RELEASE", "k", "new")
+	young.Want(1, "SEM.RELEASE", "k", "restored")
+}
+
+func TestRedisModeWarnsIfAServerHasMissedTheRestore(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	servers := redismode.StartServers(t, 2, r.URL())
+	servers[1].Dial().Acquire("k", "CAPACITY", 1, "LEASE", forever)
+	awaitSameGrants(t, servers...)
+	r.Kill()
+	servers[1].Kill()
+	noError(t, r.RestartEmpty())
+
+	if got := retry(servers[0].Dial(), "SEM.ACQUIRE", "k", "CAPACITY", 1); got != nil {
+		t.Errorf("second acquire of the held lock: got %v, want no grant", got)
+	}
+	wantLogged(t, servers[0], "requests go on without some servers")
+}
+
+func TestRedisModeRestoreWritesOnlyWhatWasLost(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	server := testserver.StartRedisMode(t, r.URL(), "--history-interval", "0")
+	c := server.Dial()
+	for i := range 1000 {
+		c.Acquire(i, "CAPACITY", 1, "LEASE", forever)
+	}
+	r.MustDo(t, "SAVE")
+	c.Acquire("lost", "CAPACITY", 1, "LEASE", forever)
+	noError(t, r.Restart())
+	server.AwaitLog(restored + `","semaphores":1,"permits":1,`)
+}
+
+// The roll call after such a restart must not disturb raw clients, or the queue.
+func TestRedisModeRestartWithoutALossRestoresNothing(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t, redisd.Durable()...)
+	lock := newHeldLock(t, r.URL())
+	noError(t, r.Restart())
+	lock.handOver()
+	if log := lock.server.Log(); strings.Contains(log, restored) || strings.Contains(log, lostWrites) {
+		t.Errorf("the server has reported a loss:\n%s", log)
+	}
+}
+
+func TestRedisModeWithoutRestoreStartsAnewAfterEachFlush(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	servers := redismode.StartServers(t, 2, r.URL(), "--redis-no-restore")
+	for i := range 10 {
+		r.MustDo(t, "FLUSHDB")
+		c := servers[i%2].Dial()
+		c.Acquire("k", "CAPACITY", 1, "LEASE", forever)
+		c.Want(nil, "SEM.ACQUIRE", "k")
+	}
+
+	r.MustDo(t, "EVAL", "return redis.call('DEL', unpack(redis.call('KEYS', 'sem:k:*')))", 0)
+	servers[0].Dial().Acquire("k", "CAPACITY", 1)
+}
+
+func TestRedisModeServerIsReadyOnlyWithAWholeCopy(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	testserver.StartRedisMode(t, r.URL()).Dial().Acquire("k", "CAPACITY", 1, "LEASE", forever)
+	p, url := startProxy(t, r)
+	p.Hold("hget")
+
+	server := testserver.Config{Redis: url}.New(t)
+	server.Launch()
+	testutil.Await(t, func() error {
+		conn, err := net.Dial("tcp", server.Addr)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+	c := server.Dial()
+	awaitInfo(c, "server", "ready:0")
+	p.Restore()
+	awaitInfo(c, "server", "ready:1")
+	awaitSameGrants(t, server)
 }
 
 func TestRedisModeRestoresManyHolders(t *testing.T) {
@@ -465,16 +591,6 @@ func TestRedisModeRestoresASemaphoreWhoseKeysWereDeleted(t *testing.T) {
 	r.MustDo(t, "EVAL", "return redis.call('DEL', unpack(redis.call('KEYS', 'sem:k:*')))", 0)
 	lock.handOver()
 	wantLogged(t, lock.server, restored)
-}
-
-func TestRedisModeRestoresLostSettingsAndReportsTheRecovery(t *testing.T) {
-	t.Parallel()
-	r := redisd.Run(t)
-	lock := newHeldLock(t, r.URL())
-	r.MustDo(t, "DEL", "sem:k:meta")
-	lock.server.AwaitLog("Redis has lost a key of a semaphore")
-	lock.holder.Want(nil, "SEM.ACQUIRE", "k")
-	lock.holder.Want(1, "SEM.RELEASE", "k", "a")
 }
 
 func TestRedisModeRawClientsGetPermitsAgainAfterARestore(t *testing.T) {

@@ -2,6 +2,8 @@ package faults
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -107,4 +109,22 @@ func wantNewerToken(t *testing.T, g resptest.Grant, previous int64) {
 	if g.Token <= previous {
 		t.Errorf("token of %s: got %d, want more than %d", g.Holder, g.Token, previous)
 	}
+}
+
+// awaitSameGrants waits until the copies of servers have grants, and the same size.
+func awaitSameGrants(t *testing.T, servers ...*testserver.Node) {
+	t.Helper()
+	usedMemory := regexp.MustCompile(`used_memory:[1-9]\d*`)
+	testutil.Await(t, func() error {
+		var sizes []string
+		for _, s := range servers {
+			c := s.Dial()
+			sizes = append(sizes, usedMemory.FindString(fmt.Sprint(c.MustDo("INFO", "memory"))))
+			c.Close()
+		}
+		if sizes[0] == "" || len(slices.Compact(sizes)) > 1 {
+			return fmt.Errorf("the copies have the sizes %q", sizes)
+		}
+		return nil
+	})
 }

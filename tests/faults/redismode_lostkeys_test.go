@@ -1,14 +1,12 @@
 package faults
 
 import (
-	"errors"
+	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/redismode"
-	"github.com/semserver/semserver/internal/testing/resptest"
 	"github.com/semserver/semserver/internal/testing/testserver"
-	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestRedisModeScriptFlushIsInvisibleToClients(t *testing.T) {
@@ -25,7 +23,7 @@ func TestRedisModeScriptFlushIsInvisibleToClients(t *testing.T) {
 
 func TestRedisModeReconcilerFindsDeletedPublicKeys(t *testing.T) {
 	t.Parallel()
-	for key, message := range map[string]string{"permits": "restored missing permits", "holders": "Redis has lost a key"} {
+	for key, message := range map[string]string{"permits": "replenished missing permits", "holders": "Redis has lost a key"} {
 		t.Run(key, func(t *testing.T) {
 			t.Parallel()
 			r := redisd.Run(t)
@@ -42,62 +40,51 @@ func TestRedisModeReconcilerFindsDeletedPublicKeys(t *testing.T) {
 	}
 }
 
-func TestRedisModeRecoversFromDeletedKeysUnderLoad(t *testing.T) {
+func TestRedisModeDeletedKeysAreInvisibleToClients(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
-	// With two servers, a grant could be lost on its way to the other one, and the recovery would wait for its long lease.
-	servers := redismode.StartServers(t, 1, r.URL())
+	servers := redismode.StartServers(t, 2, r.URL())
+	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 4, Clients: 8})
 	c := servers[0].Dial()
-	l := redismode.StartLoad(t, servers, redismode.LoadConfig{Capacity: 4, Clients: 3})
+	held := c.Acquire("k", "HOLDER", "idle", "LEASE", forever, "WAIT", forever)
 
-	for _, key := range []string{"holders", "grants", "slots"} {
-		// This holder never releases, so the recovery has to wait for its lease.
-		const leaseMillis = 1000
-		var held resptest.Grant
-		testutil.Await(t, func() error {
-			held = c.Acquire("k", "HOLDER", key, "LEASE", leaseMillis, "WAIT", forever)
-			if r.MustDo(t, "DEL", "sem:k:"+key) == int64(0) {
-				c.MustDo("SEM.RELEASE", "k", key)
-				return errors.New("the key does not exist at the moment")
-			}
-			return nil
-		})
-		c.Want(0, "SEM.RENEW", "k", key, "TOKEN", held.Token)
-
+	for _, keys := range []string{"holders", "grants", "slots", "meta", "holders grants", "meta holders grants slots"} {
+		command := []any{"DEL"}
+		for key := range strings.FieldsSeq(keys) {
+			command = append(command, "sem:k:"+key)
+		}
+		r.MustDo(t, command...)
 		l.AwaitGrants(100)
-		if got := c.Info("k")["recovery_ms"]; got != 0 {
-			t.Errorf("grants have resumed after the loss of %s, but recovery_ms is %d", key, got)
-		}
-		if score := r.MustDo(t, "ZSCORE", "sem:k:holders", key); score != nil {
-			t.Errorf("grants have resumed after the loss of %s, but a lease of that moment lasts until %v", key, score)
-		}
+		c.Want(1, "SEM.CHECK", "k", "idle", held.Token)
 	}
 	l.Stop()
-	redismode.AwaitPermits(t, r, l.Capacity, 0)
+	redismode.AwaitPermits(t, r, l.Capacity-1, 1)
 }
 
-func TestRedisModeRecoveryNamesTheWayOut(t *testing.T) {
+// The new server cannot read what Redis has lost, and gets it from the other one.
+func TestRedisModeServerWithoutACopyGetsOneFromItsPeer(t *testing.T) {
 	t.Parallel()
-	for name, lease := range map[string][]any{"an hour": {"LEASE", 3_600_000}, "PERSIST": {"PERSIST"}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := redisd.Run(t)
-			s := testserver.StartRedisMode(t, r.URL())
-			c := s.Dial()
-			g := c.Acquire(append([]any{"k", "CAPACITY", 2, "HOLDER", "a"}, lease...)...)
-			r.MustDo(t, "DEL", "sem:k:grants")
+	r := redisd.Run(t)
+	noPeriodicCalls := []string{"--history-interval", "0", "--reconcile-every", "1h"}
+	first := testserver.StartRedisMode(t, r.URL(), noPeriodicCalls...)
+	g := first.Dial().Acquire("k", "CAPACITY", 1, "HOLDER", "a", "PERSIST")
+	r.MustDo(t, "DEL", "sem:k:meta", "sem:k:holders", "sem:k:grants")
 
-			c.Want(0, "SEM.RELEASE", "k", "a", "TOKEN", g.Token) // nothing is left to check the token against
-			c.Want(nil, "SEM.ACQUIRE", "k")
-			if got := c.Info("k")["recovery_ms"]; got == 0 || (got == -1) != (name == "PERSIST") {
-				t.Errorf("recovery_ms is %d", got)
-			}
-			wantLogged(t, s, "`semctl release NAME HOLDER` without --token")
-
-			c.Want(1, "SEM.RELEASE", "k", "a")
-			c.Acquire("k", "PERMITS", 2)
-		})
+	second := testserver.StartRedisMode(t, r.URL(), noPeriodicCalls...)
+	c := second.Dial()
+	if got := retry(c, "SEM.ACQUIRE", "k", "CAPACITY", 1); got != nil {
+		t.Errorf("second acquire of the held lock: got %v, want no grant", got)
 	}
+	c.Want(1, "SEM.RELEASE", "k", "a", "TOKEN", g.Token)
+}
+
+func TestRedisModeLogsHowToDeleteASemaphore(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	lock := newHeldLock(t, r.URL())
+	r.MustDo(t, "DEL", "sem:k:meta")
+	lock.handOver()
+	wantLogged(t, lock.server, "`semctl delete NAME --force`")
 }
 
 func TestRedisModeDeleteEndsWaitsAtAllServers(t *testing.T) {

@@ -96,7 +96,7 @@ func TestRedisModeOldSideOfPartitionStopsRenewing(t *testing.T) {
 	if got := retry(a, "SEM.RENEW", "k", "a"); got != int64(0) {
 		t.Errorf("renewal of the lost grant: got %v, want 0", got)
 	}
-	wantLogged(t, minority, `its slot was granted again; stop its holder","semaphore":"k","holder":"a"`)
+	wantLogged(t, minority, `Redis has made later grants without it; stop its holder","semaphore":"k","holder":"a"`)
 	b.Want(forever, "SEM.RENEW", "k", "b")
 	wantWriteLosses(t, majority, 0)
 }

@@ -1,6 +1,7 @@
 package testserver
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
@@ -28,6 +29,27 @@ var builds sync.Map
 func Build(t testing.TB, dir string) string {
 	t.Helper()
 	return build(t, dir, false)
+}
+
+// PatchServer returns the path of a server in which a text, such as a part of the Lua, is replaced by one of the same length.
+func PatchServer(t testing.TB, text, replacement string) string {
+	t.Helper()
+	program, err := os.ReadFile(Build(t, "cmd/semserver"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Contains(program, []byte(text)) {
+		t.Fatalf("the server does not contain %q", text)
+	}
+
+	// A process that another test starts meanwhile would inherit the open file, which could then not be run.
+	syscall.ForkLock.Lock()
+	defer syscall.ForkLock.Unlock()
+	binary := filepath.Join(t.TempDir(), "semserver")
+	if err := os.WriteFile(binary, bytes.ReplaceAll(program, []byte(text), []byte(replacement)), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return binary
 }
 
 func build(t testing.TB, dir string, race bool) string {

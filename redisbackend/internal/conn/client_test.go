@@ -118,7 +118,7 @@ func TestBlockingCommandsDoNotDelayCalls(t *testing.T) {
 }
 
 func TestCloseDoesNotWaitForRedis(t *testing.T) {
-	_, p, c := openProxy(t, func(o *Options) { o.Channel = "news" })
+	_, p, c := openProxy(t, func(o *Options) { o.Channels = map[string]func(string){"news": nil} })
 	p.Silence()
 	call, sending := incr("n"), make(chan struct{})
 	call.onArgs = func(int64) { close(sending) }

@@ -33,7 +33,7 @@
 // # Lost writes
 //
 // A crash, a flush, or a failover to a replica that was out of sync loses acknowledged writes. A health check finds
-// that out from a watermark, and calls [Options.OnLoss] (watermark.go).
+// that out from a watermark (watermark.go), and lets [Options.OnCheck] join the roll call that follows (gate.go).
 //
 // # Permissions
 //

@@ -17,13 +17,13 @@ var (
 	// accompanies ErrUnavailable.
 	ErrMigrating = errors.New("a hash slot is being migrated")
 
-	// ErrGateClosed means that the gate in package script has refused a call, usually for a restore. It accompanies ErrUnavailable.
-	ErrGateClosed = errors.New("the servers are restoring data that Redis may have lost")
-
 	// ErrSentinel marks an error that came from the Sentinels, not from the master. It accompanies
 	// ErrUnavailable or a RejectedError.
 	ErrSentinel = errors.New("master lookup via Sentinel")
 )
+
+// errRestoring means that the gate in package script has refused a call.
+var errRestoring = unavailable("the servers are restoring data that Redis may have lost")
 
 const functionNotFound = "ERR Function not found"
 
@@ -54,7 +54,7 @@ func Classify(err error) error {
 		return fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrMigrating, text)
 	}
 	if hasPrefix(text, "RESTORING ") {
-		return fmt.Errorf("%w: %w", ErrUnavailable, ErrGateClosed)
+		return errRestoring
 	}
 	isTransient := hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "CLUSTERDOWN ", "MASTERDOWN ",
 		"NOREPLICAS ", "MISCONF ", "BUSY ", "UNBLOCKED ", "ERR max number of clients", functionNotFound)
@@ -62,6 +62,15 @@ func Classify(err error) error {
 		return unavailable(text)
 	}
 	return &RejectedError{Reply: text}
+}
+
+// IsMigrating reports whether Redis has refused a command because it is moving the command's hash slot.
+func IsMigrating(err error) bool { return errors.Is(Classify(err), ErrMigrating) }
+
+// IsRejected reports whether err is a [RejectedError], or an error that Classify converts to one.
+func IsRejected(err error) bool {
+	_, isRejected := errors.AsType[*RejectedError](Classify(err))
+	return isRejected
 }
 
 // notSent classifies an error that kept a command from being sent, so the outcome is never unknown.

@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -31,7 +32,7 @@ redis.register_function{function_name = 'touch', flags = {'allow-oom'}, callback
 	local found = tonumber(redis.call('GET', keys[1])) or 0
 	local stamp = math.max(found, args[1]) + 1
 	if found >= tonumber(args[1]) or args[2] == '1' then redis.call('SET', keys[1], stamp) end
-	return {found, stamp, 0}
+	return {found, stamp, 0, 0, 0, 0, 0}
 end}
 redis.register_function('crash', function(keys) redis.call('SET', keys[1], 1) redis.call('LPOP', keys[1]) end)
 redis.register_function('refuse', function() return redis.error_reply('WRONGTYPE not a list') end)
@@ -62,13 +63,33 @@ func open(t testing.TB, url string, changes ...func(*Options)) *Client {
 	return c
 }
 
-func withWatermark(onLoss func(Loss)) func(*Options) {
+// Open is New and Start.
+func Open(ctx context.Context, opts Options) (*Client, error) {
+	c, err := New(opts)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Start(ctx); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// withWatermark makes a Client join a roll call after each loss, and call onLoss before it does.
+func withWatermark(onLoss func()) func(*Options) {
+	touch := func(joins bool) GateCommand {
+		return func(key string, known int64) []any { return []any{"FCALL", "touch", 1, key, known, joins} }
+	}
 	return func(o *Options) {
 		o.Watermarks = slices.Values([]string{"watermark"})
-		o.Touch = func(key string, known int64, acknowledges bool) []any {
-			return []any{"FCALL", "touch", 1, key, known, acknowledges}
+		o.Touch = touch(false)
+		o.OnCheck = func(ctx context.Context, check *Check) (err error) {
+			if check.IsLost {
+				_, err = check.Join(ctx, func() GateCommand { onLoss(); return touch(true) })
+			}
+			return err
 		}
-		o.OnLoss = onLoss
 	}
 }
 

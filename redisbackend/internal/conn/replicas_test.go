@@ -11,6 +11,7 @@ import (
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testutil"
+	"github.com/semserver/semserver/redisbackend/internal/timing"
 )
 
 func TestWaitTimeoutsLeaveMargins(t *testing.T) {
@@ -29,7 +30,7 @@ func TestWaitTimeoutsLeaveMargins(t *testing.T) {
 		if call+redisTimer > timeout {
 			t.Errorf("timeout %v: a WAIT of %v breaks the connection", timeout, call)
 		}
-		if stall := replicaGrace + check + call + 2*(redisTimer+retryDelay); stall >= defaultHold {
+		if stall := replicaGrace + check + call + 2*(redisTimer+timing.Retry); stall >= defaultHold {
 			t.Errorf("timeout %v: a failed replica can stall calls for %v, want less than %v", timeout, stall, defaultHold)
 		}
 	}
@@ -48,7 +49,7 @@ func TestCallNeedsEveryAwaitedReplica(t *testing.T) {
 	checkHealthUntil(t, m, 2)
 	send := func() error {
 		call := incr("n")
-		m.send(t.Context(), []Call{call}, true)
+		m.send(t.Context(), []Call{call}, queued)
 		return <-call.done
 	}
 	testutil.Await(t, send)
@@ -62,9 +63,9 @@ func TestReplicaGraceAfterSilence(t *testing.T) {
 
 	// Each case lists the times between checks that no replica confirms. Only the last check must end the grace.
 	for name, gaps := range map[string][]time.Duration{
-		"no silence":             {healthInterval, healthInterval, healthInterval},
-		"begins between checks":  {silence, healthInterval, healthInterval},
-		"begins during the WAIT": {healthInterval + DefaultTimeout, silence, healthInterval, healthInterval},
+		"no silence":             {timing.HealthCheck, timing.HealthCheck, timing.HealthCheck},
+		"begins between checks":  {silence, timing.HealthCheck, timing.HealthCheck},
+		"begins during the WAIT": {timing.HealthCheck + DefaultTimeout, silence, timing.HealthCheck, timing.HealthCheck},
 		"every check is slow":    {silence, silence, silence},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -201,7 +202,7 @@ func clusterMasterThatLostItsReplica(t *testing.T) (*redisd.Server, *master) {
 
 // checkHealthFor repeats the health check for d, whatever its result.
 func checkHealthFor(m *master, d time.Duration) {
-	for start := time.Now(); time.Since(start) < d; time.Sleep(retryDelay) {
+	for start := time.Now(); time.Since(start) < d; time.Sleep(timing.Retry) {
 		m.checkHealth()
 	}
 }

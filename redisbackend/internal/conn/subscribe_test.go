@@ -12,7 +12,7 @@ import (
 type inbox struct{ payloads sync.Map }
 
 func (in *inbox) subscribe(o *Options) {
-	o.Channel, o.OnMessage = "{a}news", func(payload string) { in.payloads.Store(payload, true) }
+	o.Channels = map[string]func(string){"{a}news": func(payload string) { in.payloads.Store(payload, true) }}
 }
 
 // awaitMessage publishes on s until a message arrives.

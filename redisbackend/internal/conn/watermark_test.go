@@ -1,17 +1,18 @@
 package conn
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-func TestEachLossIsReportedOnceWithWhatRedisHasKept(t *testing.T) {
+func TestEachLossIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	s := redisd.Run(t)
-	losses := make(chan Loss, 10)
-	c := open(t, s.URL(), withWatermark(func(loss Loss) { losses <- loss }))
+	var losses atomic.Int64
+	c := open(t, s.URL(), withWatermark(func() { losses.Add(1) }))
 	w, err := c.Watermark("k")
 	must(t, err)
 
@@ -21,11 +22,8 @@ func TestEachLossIsReportedOnceWithWhatRedisHasKept(t *testing.T) {
 		w.Raise(known)
 		do(t, s, "SET", w.Key, kept)
 
-		if loss := <-losses; loss.Kept != kept || loss.Noticed <= known {
-			t.Errorf("got %+v, want the kept stamp %d, and a notice after %d", loss, kept, known)
-		}
 		testutil.Until(t, "two health checks have passed", func() bool { return w.Known() > known+2 })
-		if got := c.LostWrites(); got != int64(i+1) {
+		if got := losses.Load(); got != int64(i+1) {
 			t.Errorf("got %d losses, want %d", got, i+1)
 		}
 	}
@@ -35,8 +33,8 @@ func TestEachLossIsReportedOnceWithWhatRedisHasKept(t *testing.T) {
 func TestReplyThatALossHasOvertakenHasAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	s := redisd.Run(t)
-	noticed := make(chan Loss, 1)
-	c := open(t, s.URL(), withWatermark(func(loss Loss) { noticed <- loss }))
+	noticed := make(chan bool, 1)
+	c := open(t, s.URL(), withWatermark(func() { noticed <- true }))
 	call := newCall("list", "BLPOP", "list", 0)
 	sent := make(chan struct{})
 	call.onArgs = func(int64) { close(sent) }
@@ -47,4 +45,23 @@ func TestReplyThatALossHasOvertakenHasAnUnknownOutcome(t *testing.T) {
 	<-noticed
 	do(t, s, "RPUSH", "list", "x")
 	wantOutcome(t, <-call.done, "unknown", "overtaken")
+}
+
+func TestAwaitRepliesWaitsOnlyForEarlierCalls(t *testing.T) {
+	t.Parallel()
+	s, c := openServer(t)
+	call := newCall("list", "BLPOP", "list", 0)
+	c.Submit(call)
+	testutil.Until(t, "the call has reached Redis", func() bool { return s.Field("blocked_clients") == "1" })
+
+	answered := make(chan int)
+	go func() {
+		c.AwaitReplies()
+		answered <- len(call.done)
+	}()
+	must(t, run(c, incr("n")))
+	do(t, s, "RPUSH", "list", "x")
+	if got := <-answered; got != 1 {
+		t.Error("it has returned before the reply")
+	}
 }

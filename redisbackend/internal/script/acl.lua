@@ -36,7 +36,7 @@ local COMMANDS = {
   ZSCORE = 2,
 }
 
--- TRANSACTION lists the commands with which the reconciler restores the permits that raw clients have lost.
+-- TRANSACTION lists the commands with which a server replenishes the permits that raw clients have lost.
 local TRANSACTION = {
   EXEC = 0,
   MULTI = 0,
@@ -73,3 +73,14 @@ end
 
 register('_check_acl', COMMANDS)
 register('_check_transaction', TRANSACTION)
+
+-- This function answers why a call cannot write to a key in another hash slot than its own, or nil if it can.
+redis.register_function({
+  function_name = LIBRARY .. '_check_cross_slot',
+  flags = {'allow-cross-slot-keys', 'allow-oom'},
+  callback = function(_, arguments)
+    copy_globals()
+    local reply = redis.pcall('INCRBY', arguments[1], '0')
+    return type(reply) == 'table' and reply.err or nil
+  end,
+})

@@ -440,8 +440,8 @@ func TestIssuerRefusesToExceedTheCapacity(t *testing.T) {
 	a.want("x@0", acquire("x"))
 
 	// Plant the bug that the assertion is there for.
-	broken := strings.NewReplacer("Permits.fit(request.permits, limit)", "true", "Repair.ensure_slots(request.permits)", "true").Replace(a.library.Source)
-	a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(broken))
+	broken := strings.NewReplacer("Permits.fit(request.permits, limit)", "true", "Repair.ensure_slots(request.permits)", "true").Replace(a.source())
+	a.raw("FUNCTION", "LOAD", "REPLACE", broken)
 	a.call.Number++
 	a.call.Ops = []*Op{{Request: acquire("y"), Ticket: 99}}
 	if _, err := a.send(a.call); err == nil || !strings.Contains(err.Error(), "exceed the capacity") {
@@ -535,10 +535,8 @@ func TestListingSkipsExtraPermits(t *testing.T) {
 			}
 
 			a.raw("DEL", "k:grants")
-			a.equal(a.complete(semaphore.Inspect{})[0].Value.(*semaphore.Info).Recovery > 0, true)
-			if pages := wantListing(); tt.holders <= 500 {
-				a.equal(pages, 1)
-			}
+			a.persist(noCopy, semaphore.Inspect{})
+			wantListing()
 		})
 	}
 }

@@ -1,14 +1,20 @@
 package script
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/semaphore"
 )
 
-// afterLoss is AFTER_LOSS_MS of gate.lua.
-const afterLoss = 1500 * time.Millisecond
+// gateReply is the reply to the commands of gate.go.
+type gateReply struct {
+	stamp, rollCall  int64
+	isClosed, isLoss bool
+	absent           int64
+}
 
 // remember makes the server's next calls require what its last one has stored.
 func (s *server) remember() {
@@ -16,103 +22,171 @@ func (s *server) remember() {
 	s.call.Revision = s.reply.Journal.After.Revision()
 }
 
-// check runs a health check, and returns how long the gate stays closed.
-func (s *server) check(acknowledgesLoss bool) time.Duration {
+func (s *server) askGate(command []any) gateReply {
 	s.Helper()
-	reply := s.raw(append(s.caller.Touch(s.call.Watermark, s.call.KnownStamp, acknowledgesLoss), s.now.UnixMicro())...)
-	return time.Duration(reply.([]any)[2].(int64)) * time.Millisecond
+	reply := s.raw(append(command, s.now.UnixMicro())...).([]any)
+	return gateReply{reply[1].(int64), reply[2].(int64), reply[3] == int64(1), reply[4] == int64(1), reply[5].(int64)}
+}
+
+// check runs a health check.
+func (s *server) check() gateReply {
+	return s.askGate(s.caller.Touch(s.call.Watermark, s.call.KnownStamp))
+}
+
+// join notices a loss, and joins the roll call.
+func (s *server) join() (rollCall int64) {
+	s.check()
+	reply := s.askGate(s.caller.Join(s.call.Watermark, s.call.KnownStamp, Join{Wait: timing.RollCall}))
+	s.call.KnownStamp = reply.stamp
+	return reply.rollCall
+}
+
+func (s *server) answer(rollCall int64, a Answer) {
+	s.askGate(s.caller.Answer(s.call.Watermark, s.call.KnownStamp, rollCall, a))
+}
+
+func knowing(peers ...string) Answer { return Answer{IsDone: true, IsInformed: true, Peers: peers} }
+
+// wantClosedFor checks when the gate opens, and advances the clock until then.
+func (s *server) wantClosedFor(d time.Duration) {
+	s.Helper()
+	s.advance(d - time.Millisecond)
+	s.equal(s.check().isClosed, true)
+	s.advance(time.Millisecond)
+	s.equal(s.check().isClosed, false)
 }
 
 func (s *server) wantRefusal(request any) {
 	s.Helper()
-	if reply, err := s.send(s.nextCall(request)); err == nil || err.Error()[:len("RESTORING")] != "RESTORING" {
+	if reply, err := s.send(s.nextCall(request)); err == nil || !strings.HasPrefix(err.Error(), "RESTORING") {
 		s.Fatalf("got %+v and the error %v, want RESTORING", reply, err)
 	}
 }
 
+// setupFlush returns two servers that have used a Redis, which has just been flushed.
+func setupFlush(t *testing.T) (a, b *server) {
+	a, b = setup(t, 1)
+	b.info()
+	a.call.KnownStamp = a.reply.Journal.Stamp
+	b.call.KnownStamp = b.reply.Journal.Stamp
+	a.raw("FLUSHDB")
+	return a, b
+}
+
 func TestCallAfterALossDoesNothingAndClosesTheGate(t *testing.T) {
 	a, b := setup(t, 1)
-	a.want("x@0", acquire("x"))
 	a.remember()
+	a.call.Revision = 0
 	a.raw("FLUSHDB")
 
 	a.wantRefusal(withCapacity("y", 1))
 	b.wantRefusal(withCapacity("y", 1))
 	a.equal(a.raw("KEYS", "k:*"), []any{})
 
-	// The gate opens by itself, but not for a server that has not acknowledged the loss.
-	a.advance(afterLoss)
+	// The gate opens by itself, but not for a server that has not joined. That one does not close it again.
+	a.wantClosedFor(timing.RollCall)
 	b.want("nil", semaphore.Create{Capacity: 1})
 	a.wantRefusal(acquire("y"))
-	a.advance(a.check(true))
+	a.join()
 	a.want("y@0", acquire("y"))
 }
 
-func TestServerThatNeverAcknowledgesALossClosesTheGateOnce(t *testing.T) {
-	a, _ := setup(t, 1)
-	a.remember()
-	a.raw("FLUSHDB")
-	a.advance(a.check(false))
-	a.equal(a.check(false), time.Duration(0))
+func TestRollCallEndsWhenAllKnownServersHaveAnswered(t *testing.T) {
+	a, b := setupFlush(t)
+	a.answer(a.join(), knowing("b"))
+	a.advance(time.Second)
+	a.equal(a.check().isClosed, true)
+
+	b.answer(b.join(), Answer{IsDone: true})
+	a.equal(a.check(), gateReply{stamp: b.check().stamp - 1, rollCall: a.check().rollCall, isLoss: true})
 }
 
-func TestSecondFlushClosesTheGateForAllServersAgain(t *testing.T) {
-	a, b := setup(t, 1)
-	b.info()
-	a.remember()
-	b.remember()
+func TestRollCallWaitsForADeadServerOnlyWhileOthersMakeProgress(t *testing.T) {
+	a, _ := setupFlush(t)
+	rollCall := a.join()
+	a.advance(2 * time.Second)
+	a.answer(rollCall, Answer{})
+	a.answer(rollCall, knowing("dead"))
+	a.wantClosedFor(timing.RollCall)
+	a.equal(a.check().absent, int64(1))
+}
+
+func TestServerThatMayNotKnowAllCannotEndARollCallEarly(t *testing.T) {
+	a, _ := setupFlush(t)
+	a.answer(a.join(), Answer{IsDone: true})
+	a.wantClosedFor(timing.RollCall)
+}
+
+func TestSecondFlushVoidsTheAnswers(t *testing.T) {
+	a, b := setupFlush(t)
+	first := a.join()
+	b.join()
+	a.answer(first, knowing("b"))
 	a.raw("FLUSHDB")
-	a.check(false)
-	a.advance(time.Second)
-	a.check(true)
-	a.raw("FLUSHDB")
-	b.equal(b.check(false), afterLoss)
+
+	b.answer(first, knowing("a"))
+	second := b.join()
+	b.answer(second, knowing("a"))
+	a.answer(first, knowing("b"))
+	a.equal(b.check().isClosed, true)
+
+	a.answer(a.join(), knowing("b"))
+	a.equal(b.check().isClosed, false)
+}
+
+// A snapshot can have all writes of an idle server, but lack another's.
+func TestRestartStartsARollCallAlthoughTheWatermarkIsIntact(t *testing.T) {
+	for name, tt := range map[string]struct {
+		prepare func(a *server)
+		closed  time.Duration
+	}{
+		"another server is late": {func(a *server) { a.answer(a.join(), knowing("b")) }, timing.RollCall},
+		"the server is alone":    {func(a *server) { a.answer(a.join(), knowing()) }, timing.Reconnect},
+		"the server is new":      {func(a *server) { a.call.KnownStamp = 0; a.check() }, timing.Reconnect},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, _ := setup(t, 1)
+			a.remember()
+			a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(a.library.Source))
+
+			tt.prepare(a)
+			a.equal(a.check().isLoss, false)
+			for ; tt.closed > timing.HealthCheck; tt.closed -= timing.HealthCheck {
+				a.advance(timing.HealthCheck)
+				a.check()
+			}
+			a.wantClosedFor(tt.closed)
+		})
+	}
 }
 
 func TestGateConcernsOneDatabaseAndPrefix(t *testing.T) {
-	a, b := setup(t, 1)
-	a.remember()
-	a.raw("FLUSHDB")
-	a.equal(a.check(false), afterLoss)
+	a, b := setupFlush(t)
+	a.equal(a.check().isClosed, true)
 
+	b.call.KnownStamp = 0
 	b.caller.Database = 1
-	b.equal(b.check(false), time.Duration(0))
+	b.equal(b.check().isClosed, false)
 	b.caller.Database = 0
 	b.caller.Layout, _ = NewLayout("other:", false)
-	b.equal(b.check(false), time.Duration(0))
-}
-
-func TestServerThatStartsJustAfterAFlushClosesTheGate(t *testing.T) {
-	a, b := setup(t, 1)
-	a.equal(a.check(false), time.Duration(0))
-	a.raw("FLUSHDB")
-	b.equal(b.check(false), afterLoss)
+	b.equal(b.check().isClosed, false)
 }
 
 func TestGateDoesNotStayClosedLongerIfTheClockGoesBack(t *testing.T) {
-	a, _ := setup(t, 1)
-	a.remember()
-	a.raw("FLUSHDB")
-	a.check(false)
+	a, _ := setupFlush(t)
+	a.check()
 	a.advance(-time.Hour)
-	a.equal(a.check(true), afterLoss)
+	a.check()
+	a.wantClosedFor(timing.RollCall)
 }
 
-func TestMissingSemaphoreIsLostUnlessItWasDeleted(t *testing.T) {
-	a, b := setup(t, 1)
-	a.remember()
-	a.raw("DEL", "k:meta")
-	_, err := a.send(a.nextCall(acquire("x")))
-	a.equal(err, ErrLost)
-
-	b.want("nil 1", semaphore.Create{Capacity: 1}, semaphore.Delete{Force: true})
-	a.raw("DEL", "k:meta") // as if Redis had evicted the tombstone
-	a.want("NOSEM", acquire("x"))
-
-	// This is how a flush looks to a server that has expected the hash slot on another master.
-	b.remember()
-	a.raw("DEL", b.call.Watermark)
-	a.advance(b.check(false))
-	_, err = a.send(a.nextCall(acquire("x")))
-	a.equal(err, ErrLost)
+func TestCallDeclaresItsWatermarkUnlessThatIsInAnotherSlot(t *testing.T) {
+	for prefix, isDeclared := range map[string]bool{"{sem}:": true, "sem:": false} {
+		layout, _ := NewLayout(prefix, true)
+		command := Caller{ID: "a", Library: NewLibrary(), Layout: layout}.NewSession("k").Command(&Call{Watermark: "mark"})
+		keys := command[3 : 3+command[2].(int)]
+		if got := keys[len(keys)-1] == "mark"; got != isDeclared {
+			t.Errorf("with the prefix %s, the keys are %v", prefix, keys)
+		}
+	}
 }

@@ -30,19 +30,25 @@ func newFixture(t testing.TB) *fixture {
 	f.redis = redis.NewClient(&redis.Options{Addr: redisd.Run(t).Addr, Protocol: 2, ReadTimeout: -1})
 	t.Cleanup(func() { f.redis.Close() })
 	f.layout, _ = NewLayout("", false)
-	f.raw("FUNCTION", "LOAD", withTestClock(f.library.Source))
+	f.loadLibrary()
 	return f
 }
 
-// withTestClock makes the library take the time from an extra last argument, in microseconds. That time jumps, so a
-// silence does not close the gate.
+// source returns the library for a test. Its time jumps, so a silence does not close the gate.
+func (f *fixture) source() string {
+	return strings.Replace(withTestClock(f.library.Source), "      end_silence(known)\n", "", 1)
+}
+
+// loadLibrary loads the library with a new gate.
+func (f *fixture) loadLibrary() { f.raw("FUNCTION", "LOAD", "REPLACE", f.source()) }
+
+// withTestClock makes the library take the time from an extra last argument, in microseconds.
 func withTestClock(source string) string {
 	return strings.NewReplacer(
 		"local LIBRARY =", "local test_clock\nlocal LIBRARY =",
-		"  Keys.bind(keys)\n", "  test_clock = arguments[#arguments]\n  Keys.bind(keys)\n",
-		"    Call.read_clock()\n", "    test_clock = arguments[#arguments]\n    Call.read_clock()\n",
+		"  Keys.bind(keys)\n", "  test_clock = table.remove(arguments)\n  Keys.bind(keys)\n",
+		"    Call.read_clock()\n", "    test_clock = table.remove(arguments)\n    Call.read_clock()\n",
 		"redis.call('TIME')", "{0, test_clock}",
-		"close(AFTER_SILENCE_MS)", "",
 	).Replace(source)
 }
 

@@ -46,15 +46,15 @@ type Maintain struct{ Key string }
 // Semaphore returns the key.
 func (m Maintain) Semaphore() string { return m.Key }
 
-// Replenish restores missing permits, which a Reconcile does not. Its caller must know that they are lost, and not with
+// Replenish adds missing permits, which a Reconcile does not. Its caller must know that they are lost, and not with
 // a raw client that is between BRPOP and ZADD. The result is that of a Reconcile.
 type Replenish struct {
 	Key string
-	// All restores every missing permit. The other fields then have no effect.
+	// All adds every missing permit. The other fields then have no effect.
 	All bool
-	// Lost is how many permits to restore at most.
+	// Lost is how many permits to add at most.
 	Lost int64
-	// IfReconciled is a recent Reading.Reconciled. If permits were restored since then, none is.
+	// IfReconciled is a recent Reading.Reconciled. If permits were replenished since then, none is.
 	IfReconciled int64
 }
 
@@ -86,11 +86,8 @@ func (op *Op) Holder() string {
 
 // member returns the member of the ZSET of holders that the operation is about, or "".
 func (op *Op) member() string {
-	switch r := op.Request.(type) {
-	case Sighting:
-		return r.member
-	case PutBack:
-		return r.member
+	if s, ok := op.Request.(Sighting); ok {
+		return s.Member
 	}
 	return memberOf(op.Holder())
 }
@@ -101,9 +98,7 @@ func (op *Op) TextBytes() int {
 	case semaphore.Acquire:
 		return len(r.Holder) + len(r.Label) + len(r.Owner)
 	case Sighting:
-		return len(r.member) + len(r.packed)
-	case PutBack:
-		return len(r.member) + len(r.packed)
+		return len(r.Member) + len(r.Record)
 	}
 	return len(op.Holder())
 }

@@ -6,7 +6,7 @@ import "time"
 type Reading struct {
 	Missing    int64
 	Free       int64
-	Reconciled int64 // a counter that rises whenever permits are restored
+	Reconciled int64 // a counter that rises whenever permits are replenished
 }
 
 // ReadPermits returns the function whose reply has the fields of a Reading, and its keys.
@@ -30,7 +30,7 @@ func (p Probe) HasRawHolders() bool { return p.State.Exists() && p.Live > p.Stat
 // NeedsMaintenance reports whether something is due at the given time on Redis's clock, or the permits do not add
 // up to the capacity.
 func (p Probe) NeedsMaintenance(now time.Time) bool {
-	if !p.State.Exists() {
+	if !p.State.Exists() || p.State.AwaitsRestore() {
 		return true
 	}
 	capacity := p.State.dense(capacityOffset)

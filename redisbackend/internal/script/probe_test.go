@@ -36,7 +36,7 @@ func TestProbeFindsWhatIsDue(t *testing.T) {
 			tt.prepare(a)
 			a.equal(due(), tt.due)
 			for passes := 0; due(); passes++ {
-				if b.do(Maintain{}); passes == 4 {
+				if b.persist(noCopy, Maintain{}); passes == 4 {
 					t.Fatal("maintenance never ends")
 				}
 			}

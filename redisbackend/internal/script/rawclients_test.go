@@ -57,7 +57,6 @@ func TestScoreIncludesTheQuarantineUnlessTheHolderIsRaw(t *testing.T) {
 	a.do(withQuarantine(time.Hour), acquire("x"), semaphore.Renew{Holder: "raw"})
 	leaseEnd := a.now.Add(30 * time.Second)
 	a.equal(a.raw("ZMSCORE", "k:holders", "x", "raw"), []any{fmt.Sprint(leaseEnd.Add(time.Hour).UnixMilli()), fmt.Sprint(leaseEnd.UnixMilli())})
-	a.equal(a.info().Recovery, time.Duration(0))
 }
 
 func TestRunStopsAtAPermitThatARawClientHolds(t *testing.T) {
@@ -92,7 +91,6 @@ func TestChangedScoreMakesAHolderRaw(t *testing.T) {
 	a.equal(a.holders(), []semaphore.HolderRow{{Holder: "x", Slot: -1, Permits: 1, Remaining: semaphore.Persist}})
 	a.want("0 y@0", semaphore.Check{Holder: "x", Token: g.Token}, acquire("y"))
 	a.wantPermits(0, 2)
-	a.equal(a.info().Recovery, time.Duration(0))
 }
 
 func TestEverySeventeenthPermitIsLeftForRawClients(t *testing.T) {
@@ -202,8 +200,7 @@ func TestAdoptedRawHolderIsNotRevoked(t *testing.T) {
 	a.rawAcquire("raw", "inf")
 	a.want("raw@0", acquire("raw"))
 	a.want("0", Revoke{Holder: "raw", Ticket: a.tickets})
-	info := a.info()
-	a.equal([]any{info.Recovery, info.Counters.GrantsImmediate}, []any{time.Duration(0), int64(1)})
+	a.equal(a.info().Counters.GrantsImmediate, int64(1))
 }
 
 func TestAdoptedRawHolderGetsTheLowestSlot(t *testing.T) {

@@ -11,7 +11,7 @@
 --
 -- Other kinds are about the call as a whole, such as 'next_call_ms'. Reply.notes in reply.go lists them.
 --
--- The other strings are for the server's memory; see journal.go. They are the semaphore's state before and after the call,
+-- The other strings are for the server's copy; see journal.go. They are the semaphore's state before and after the call,
 -- and then each member whose record the call has written, followed by that record. Packing them with the results would
 -- cost Redis 6 % more time, because Lua hashes every byte of a new string.
 --
@@ -90,6 +90,11 @@ end
 -- add_forced_release reports a grant that a release with FORCE has ended.
 function Reply.add_forced_release(grant)
   Reply.add_change({kind = 'released', grant = describe_end(grant)})
+end
+
+-- add_unrestored reports a running grant that a restore could not put back.
+function Reply.add_unrestored(grant)
+  Reply.add('unrestored', describe_end(grant))
 end
 
 -- add_records appends the first count elements of a list in which each member of Keys.grants is followed by its record.

@@ -315,7 +315,7 @@ function Servers.store()
     end
     if server and not Sem.exists then
       -- The record stays because the server still has to fetch its last events, but no audit will remove it.
-      Keys.write('PEXPIRE', Keys.servers, Sem.TOMBSTONE_TTL_MS)
+      Keys.write('PEXPIRE', Keys.servers, Limits.TOMBSTONE_MS)
     end
     if server and server.notified then
       -- The message only saves waiting for the next heartbeat, so an error is ignored.

@@ -105,7 +105,7 @@ end
 
 function Slots.store()
   -- During a restore, the gaps may be the first steps of Slots.extend.
-  if Sem.granted_permits == 0 and Sem.next_slot > 0 and Sem.needs_refill == 0 then
+  if Sem.granted_permits == 0 and Sem.next_slot > 0 and Sem.restoring_at == 0 then
     Slots.free_all()
   end
   if gaps_taken == 0 and freed_count == 0 then

@@ -31,8 +31,8 @@ local function size(value)
 end
 local function metered_call(command, ...)
   local reply = redis.call(command, ...)
-  if command == 'GET' or (command == 'HGET' and select(2, ...) == 'header') then
-    work = 0 -- near the start of a call, or of a restore
+  if command == 'HGET' and select(2, ...) == 'state:1' then
+    work = 0 -- near the start of each call
   end
   work = work + select('#', ...) / (command == 'RPUSH' and 4 or 1) + size(reply)
   most_work = math.max(most_work, work)
@@ -46,7 +46,7 @@ end)
 `
 
 func (f *fixture) meterWork() {
-	firstLine, code, _ := strings.Cut(withTestClock(f.library.Source), "\n")
+	firstLine, code, _ := strings.Cut(f.source(), "\n")
 	f.raw("FUNCTION", "LOAD", "REPLACE", firstLine+workMeter+strings.ReplaceAll(code, "redis.call", "metered_call"))
 }
 
@@ -103,34 +103,40 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 		a.equal(a.complete(semaphore.Inspect{})[0].Value.(*semaphore.Info).InUse, int64(0))
 	}
 	loseGrants := func(a, b *server) {
+		known := a.read()
 		a.raw("UNLINK", "k:grants")
-		a.equal(a.info().Recovery > 0, true)
+		a.persist(known, semaphore.Inspect{})
+		a.equal(a.raw("HLEN", "k:grants"), int64(len(known.sightings)))
 		expire(a, b)
 	}
 	loseHolders := func(a, b *server) {
 		a.raw("UNLINK", "k:holders")
-		a.complete(Replenish{All: true})
-		info := a.info()
-		a.equal([]any{info.Recovery, info.InUse}, []any{30 * time.Second, info.Capacity})
+		info := a.persist(noCopy, Replenish{All: true}, semaphore.Inspect{})[1].Value.(*semaphore.Info)
+		a.equal(info.InUse, info.Capacity)
 		expire(a, b)
 		a.wantPermits(info.Capacity, 0)
 	}
 	loseExpiredHolders := func(a, _ *server) {
 		a.raw("UNLINK", "k:holders")
 		a.advance(time.Minute)
-		a.complete(Replenish{All: true})
+		a.persist(noCopy, Replenish{All: true})
 		a.wantPermits(a.info().Capacity, 0)
 	}
 	flushAndRestore := func(a, _ *server) {
 		inUse := a.info().InUse
-		steps := a.recall()
+		known := a.read()
 		a.raw("FLUSHDB")
-		a.restore(steps)
+		a.restore(known)
 		a.equal(a.complete(semaphore.Inspect{})[0].Value.(*semaphore.Info).InUse, inUse)
 	}
 	restoreDeletion := func(a, _ *server) {
+		restart := a.snapshot()
 		a.advance(time.Second)
-		a.restore([]any{Forgotten{Stamp: a.now.UnixMicro()}})
+		a.complete(semaphore.Delete{Force: true})
+		known := a.read()
+		restart()
+		a.meterWork()
+		a.restore(known)
 		a.want("NOSEM", semaphore.Inspect{})
 	}
 
@@ -320,7 +326,7 @@ func TestLargeWaiterWaitsForAdmission(t *testing.T) {
 func TestLibraryDoesNotGrowWithDistinctRequests(t *testing.T) {
 	a, _ := setup(t, 1)
 	const kilobytes = "redis.register_function('kilobytes', function() collectgarbage() return collectgarbage('count') end)"
-	a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(a.library.Source)+kilobytes)
+	a.raw("FUNCTION", "LOAD", "REPLACE", a.source()+kilobytes)
 	before := a.raw("FCALL", "kilobytes", 0).(int64)
 	a.complete(numbered(5000, func(holder string) any { return semaphore.Release{Holder: holder, Owner: holder} })...)
 

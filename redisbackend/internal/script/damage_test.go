@@ -1,6 +1,7 @@
 package script
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -11,101 +12,145 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-func TestLostKeyStopsGrantsUntilTheLeasesHaveEnded(t *testing.T) {
-	for _, key := range []string{"k:holders", "k:grants", "k:slots", "k:capacities", "k:meta"} {
-		t.Run(key, func(t *testing.T) {
+func (s *server) wantLost(requests ...any) {
+	s.Helper()
+	if reply, err := s.send(s.nextCall(requests...)); !errors.Is(err, ErrLost) {
+		s.Fatalf("got %+v and the error %v, want ErrLost", reply, err)
+	}
+}
+
+// noCopy is the copy of a server that has never seen the semaphore.
+var noCopy = semaphoreCopy{}
+
+func TestLostKeyIsPutBack(t *testing.T) {
+	for _, keys := range [][]any{
+		{"k:holders"}, {"k:grants"}, {"k:slots"}, {"k:capacities"}, {"k:meta"},
+		{"k:holders", "k:grants"}, {"k:meta", "k:holders", "k:grants"},
+		{"k:meta", "k:holders", "k:grants", "k:slots", "k:capacities", "k:permits"},
+	} {
+		t.Run(fmt.Sprint(keys), func(t *testing.T) {
 			a := newFixture(t).server("a")
 			long := semaphore.Acquire{Holder: "long", Permits: 2, Lease: time.Minute, Create: true, Capacity: 6}
 			a.want("gap@0 short@1 long@2 1", withCapacity("gap", 5), withCapacity("short", 5), long, release("gap"))
-			a.equal(a.raw("DEL", key), int64(1))
-			check := semaphore.Check{Holder: "short", Token: a.reply.Results[1].Value.(*semaphore.Grant).Token}
+			holders := a.holders()
+			known := a.read()
+			a.equal(a.raw(append([]any{"DEL"}, keys...)...), int64(len(keys)))
 
-			a.want("nil nil 0 0", withCapacity("new", 5), acquire("short"), semaphore.Renew{Holder: "short"}, check)
-			a.equal(a.reply.Recovery, time.Minute)
-			a.want("Queued", wait("waiter"))
-			a.equal(a.reply.Recovery, time.Duration(0)) // it is logged once
-			a.equal(a.reply.RawClients, false)
-
-			a.advance(time.Minute - time.Second)
-			info := a.info()
-			a.equal([]any{info.Recovery, info.Available, info.Waiters}, []any{time.Second, int64(0), int64(1)})
-
-			a.advance(time.Second + time.Millisecond)
-			a.want("!waiter@0 x@1 y@2 z@3 last@4 nil", acquire("x"), acquire("y"), acquire("z"), acquire("last"), withCapacity("full", 5))
-			a.equal(a.info().Recovery, time.Duration(0))
+			a.wantLost(withCapacity("new", 5))
+			a.wantLost(semaphore.Inspect{})
+			a.mend(known)
+			a.equal(a.holders(), holders)
+			a.want("x@0 y@4 nil", withCapacity("x", 5), withCapacity("y", 5), withCapacity("full", 5))
+			a.want("1 1 1 all@0", release("short"), release("x"), release("y"), withCapacity("all", 6))
+			a.equal(a.info().Capacity, int64(6))
 		})
 	}
 }
 
-func TestRecoveryIsTheWaitReason(t *testing.T) {
-	a, b := setup(t, 10)
-	a.do(numbered(3, acquire)...)
-	a.raw("DEL", "k:holders")
+func TestRecordsAloneRestoreTheOtherKeys(t *testing.T) {
+	for _, key := range []string{"k:holders", "k:slots", "k:capacities", "k:meta"} {
+		t.Run(key, func(t *testing.T) {
+			a := newFixture(t).server("a")
+			a.want("gap@0 x@1 y@2 1", withCapacity("gap", 3), withCapacity("x", 3), withCapacity("y", 4), release("gap"))
+			holders := a.holders()
+			a.raw("DEL", key)
 
-	// The loss is only suspected until a holder renews.
-	for _, next := range []semaphore.Request{semaphore.Inspect{}, semaphore.Renew{Holder: "x"}, semaphore.Pause{Duration: time.Minute}} {
-		a.do(next)
-		a.equal(a.do(acquire("refused"))[0].WaitReason, semaphore.WaitRecovery)
-		b.want("Queued", wait("w"))
-		leave := Leave{Holder: "w", Ticket: b.tickets}
-		a.equal(a.info().WaitReason, semaphore.WaitRecovery)
-		b.equal(b.do(leave)[0].WaitReason, semaphore.WaitRecovery)
+			a.equal(a.persist(noCopy, withCapacity("new", 3))[0].Value.(*semaphore.Grant).Slot(), int64(0))
+			a.equal(a.holders()[:2], holders)
+			a.want("nil", withCapacity("full", 3))
+			a.equal(a.info().CapacitySource, semaphore.CapacityFromClients)
+		})
 	}
 }
 
-// A server of an earlier release cannot decode an event with the reason "recovery".
-func TestCancelDuringARecoveryNamesNoReason(t *testing.T) {
-	a, b := setup(t, 2)
-	a.do(acquire("x"))
-	a.raw("DEL", "k:holders")
+func TestHoldersThatNoServerKnowsStayAsRawHolders(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 2, Lease: semaphore.Persist})
+	a.raw("DEL", "k:grants")
+	a.equal(a.persist(noCopy, acquire("y"))[0].Value, nil)
+
+	a.advance(time.Hour)
+	a.want("nil 1", acquire("y"), release("x"))
+	a.want("y@0 z@1", acquire("y"), acquire("z"))
+}
+
+// The copy has missed a renewal and a release.
+func TestOutdatedCopyShortensNoLeaseAndYieldsToTheRecords(t *testing.T) {
+	for key, held := range map[string]int64{"k:holders": 1, "k:meta": 2, "k:grants": 2} {
+		t.Run(key, func(t *testing.T) {
+			a, b := setup(t, 2)
+			a.want("x@0 y@1", acquire("x"), acquire("y"))
+			known := a.read()
+			a.advance(time.Second)
+			b.want("3600000 1", semaphore.Renew{Holder: "x", Lease: time.Hour}, release("y"))
+			a.raw("DEL", key)
+
+			a.equal(a.persist(known, semaphore.Inspect{})[0].Value.(*semaphore.Info).InUse, held)
+			a.equal(a.holders()[0].Remaining, time.Hour)
+		})
+	}
+}
+
+func TestLostKeyLeavesTheQueueAndTheListAlone(t *testing.T) {
+	a, b := setup(t, 3)
+	a.want("x@0 y@1", acquire("x"), acquire("y"))
+	a.raw("RPOP", "k:permits") // a raw client that has yet to send its ZADD
 	b.want("Queued", wait("w"))
-	a.want("1", semaphore.Cancel{Holder: "w"})
-	b.want("!nil")
-	b.equal(b.reply.Results[0].WaitReason, semaphore.WaitNone)
+	known := a.read()
+	a.raw("DEL", "k:grants")
+
+	a.persist(known, semaphore.Inspect{})
+	a.wantPermits(0, 2)
+	a.wantQueue("w")
 }
 
-func TestLookupFindsALostHolder(t *testing.T) {
-	a, _ := setup(t, 10)
-	g := a.grant(acquire("x"))
+func TestReadOfLostRecordsIsRefused(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.want("x@0", acquire("x"))
+	a.raw("DEL", "k:grants")
+	call := Call{Ops: []*Op{{Request: Read{}}}, Watermark: a.call.Watermark}
+	_, err := a.sendCommand(a.caller.ReadCommand("k", &call), call.Ops)
+	a.equal(err, ErrLost)
+}
+
+func TestSecondServerFindsALostKeyPutBack(t *testing.T) {
+	a, b := setup(t, 2)
+	a.want("x@0", acquire("x"))
+	known := a.read()
 	a.raw("DEL", "k:holders")
+	a.persist(known, release("x"))
 
-	rows := a.do(semaphore.Holders{Holder: "x", Count: 1})[0].Value.(*semaphore.HolderPage).Rows
-	if len(rows) != 1 {
-		t.Fatalf("got %v, want one holder", rows)
-	}
-	a.equal(rows[0].Token, g.Token)
-	a.want("1", semaphore.Release{Holder: "x", Token: g.Token})
+	b.mend(known)
+	a.wantPermits(2, 0)
 }
 
-// An operator releases each holder that is listed. The recovery then waits only for the permits in quarantine.
-func TestRecoveryListsOnlyHoldersAndKeepsTheirDetails(t *testing.T) {
-	a, _ := setup(t, 4)
-	a.do(withQuarantine(time.Minute), acquire("crashed"))
-	a.advance(time.Minute)
-	g := a.grant(semaphore.Acquire{Holder: "x", Permits: 2, Label: "job", Owner: "p"})
-	a.raw("DEL", "k:holders")
+// An earlier release has paused a semaphore after the loss of a key. It then kept no totals and no slots.
+func TestSemaphoreInAnEarlierReleasesRecoveryOpens(t *testing.T) {
+	const startRecovery = `
+		local state = {struct.unpack('<BdddddddddddddHc0', redis.call('HGET', 'k:meta', 'state:1'))}
+		local sparse = cmsgpack.pack({recovery_ends_at = 1800000030000})
+		for field = 7, 10 do state[field] = 0 end
+		state[15], state[16] = #sparse, sparse
+		redis.call('HSET', 'k:meta', 'state:1', struct.pack('<BdddddddddddddHc0', unpack(state)))
+		redis.call('DEL', 'k:slots')`
+	a, _ := setup(t, 3)
+	a.want("gap@0 x@1 1", acquire("gap"), semaphore.Acquire{Holder: "x", Permits: 2}, release("gap"))
+	holders := a.holders()
+	a.raw("EVAL", startRecovery, 0)
 
-	results := a.do(semaphore.Renew{Holder: "x"}, semaphore.Inspect{})
-	a.equal(results[1].Value.(*semaphore.Info).InUse, int64(3))
-	want := semaphore.HolderRow{Holder: "x", Token: g.Token, Slot: -1, Permits: 2, Remaining: 90 * time.Second, Label: "job"}
-	a.equal(a.holders(), []semaphore.HolderRow{want})
-	a.want("1", semaphore.Release{Holder: "x", Token: g.Token, Owner: "p"})
-	a.equal(a.info().Recovery, 30*time.Second)
-
-	a.advance(time.Minute)
-	a.want("y@0", acquire("y"))
-	info := a.info()
-	a.equal([]int64{info.Holders, info.InUse, info.Quarantined}, []int64{1, 1, 0})
+	a.persist(noCopy, semaphore.Inspect{})
+	a.equal(a.holders(), holders)
+	a.want("y@0 nil", acquire("y"), acquire("z"))
 }
 
-func TestRecoveryWaitsForTheLongestOfManyLeases(t *testing.T) {
+func TestManyLostHoldersArePutBack(t *testing.T) {
 	const holders = 2000
 	a, _ := setup(t, holders)
-	a.complete(numbered(holders-1, acquire)...)
-	a.do(semaphore.Acquire{Holder: "long", Permits: 1, Lease: time.Hour})
+	a.complete(numbered(holders, acquire)...)
 	a.raw("DEL", "k:holders")
-	info := a.complete(semaphore.Inspect{}, Replenish{All: true})[0].Value.(*semaphore.Info)
-	a.equal([]any{info.Recovery, info.InUse}, []any{time.Hour, int64(holders)})
+	a.equal(a.persist(noCopy, acquire("late"))[0].Value, nil)
+	a.wantPermits(0, holders)
+	a.want("1 late@1234", release("1234"), acquire("late"))
 }
 
 func TestSemaphoreWithLostHoldersIsNotIdle(t *testing.T) {
@@ -113,8 +158,7 @@ func TestSemaphoreWithLostHoldersIsNotIdle(t *testing.T) {
 	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 1, Lease: 48 * time.Hour, Create: true, Capacity: 1})
 	a.raw("DEL", "k:holders")
 	a.advance(48 * time.Hour) // the last millisecond of the lease
-	a.want("nil", withCapacity("y", 1))
-	a.want("0 nil", Replenish{All: true}, withCapacity("y", 1))
+	a.equal(a.persist(noCopy, withCapacity("y", 1))[0].Value, nil)
 }
 
 // setupAllKeys returns a semaphore that has a holder with a quarantine, a gap in its slots, two capacities and a waiter.
@@ -128,8 +172,8 @@ func setupAllKeys(t *testing.T) *server {
 func TestLostSemaphoreLeavesOnlyItsPermitsAndHolders(t *testing.T) {
 	a := setupAllKeys(t)
 	a.raw("DEL", "k:meta")
-	a.want("nil", Maintain{})
-	a.equal(a.raw("EXISTS", "k:leases", "k:slots", "k:capacities", "k:queue", "k:waiters", "k:servers"), int64(0))
+	a.equal(a.persist(noCopy, Maintain{})[0].Value, nil)
+	a.equal(a.raw("EXISTS", "k:leases", "k:slots", "k:capacities", "k:queue", "k:waiters", "k:servers", ":registry"), int64(0))
 }
 
 func TestLeftoversOfAnUndetectedLossDoNoHarm(t *testing.T) {
@@ -148,19 +192,29 @@ func TestLostSemaphoreReturnsAtTheLimitOfSemaphoresWithALowerCapacity(t *testing
 	a := f.server("a")
 	a.want("nil", semaphore.Create{Capacity: 5})
 	a.raw("DEL", "k:meta")
-	a.want("nil", semaphore.Create{Capacity: 2})
+	a.equal(a.persist(noCopy, semaphore.Create{Capacity: 2})[0].Err, nil)
 	a.wantPermits(2, 0)
+}
+
+func TestLostSemaphoreStaysWithItsClients(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.want("x@0 1", withCapacity("x", 2), release("x"))
+	before := a.info()
+	a.raw("DEL", "k:meta")
+	a.persist(noCopy, Maintain{})
+	a.want("NOSEM x@0", acquire("x"), withCapacity("x", 2))
+	after := a.info()
+	a.equal([]any{after.CapacitySource, after.Settings}, []any{before.CapacitySource, before.Settings})
 }
 
 func TestLostHoldersAreNoticedAfterAShrink(t *testing.T) {
 	for _, capacity := range []int64{2, 0} {
 		a, _ := setup(t, 5)
 		a.do(numbered(5, acquire)...)
-		a.do(semaphore.Resize{Capacity: semaphore.SomeInt(capacity)})
+		a.do(resize(capacity))
 		a.raw("DEL", "k:holders")
 
-		a.want("0 nil", Replenish{All: true}, acquire("sixth"))
-		a.equal(a.reply.Recovery, 30*time.Second)
+		a.equal(a.persist(noCopy, Replenish{All: true}, acquire("sixth"))[1].Value, nil)
 		a.wantPermits(0, 5)
 
 		a.advance(time.Minute)
@@ -176,29 +230,18 @@ func TestRawClientsDoNotHideLostHolders(t *testing.T) {
 	a.want("0", Maintain{})
 	a.raw("DEL", "k:holders")
 	a.rawAcquire("raw", a.now.UnixMilli())
-
-	a.want("nil", acquire("z"))
-	a.equal(a.info().Recovery, 30*time.Second)
+	a.wantLost(acquire("z"))
 }
 
-func TestRawClientsStartNoRecovery(t *testing.T) {
+func TestRawClientBetweenItsCommandsIsNoLoss(t *testing.T) {
 	a, _ := setup(t, 2)
 	a.want("x@0", acquire("x"))
 	a.raw("RPOP", "k:permits")
 	a.want("30000 1", semaphore.Renew{Holder: "x"}, Replenish{All: true})
-
-	// Until the ZADD, the keys are the same as after a DEL of the holders.
-	a.rawRelease("x")
-	a.raw("RPOP", "k:permits")
-	a.do(wait("x"), semaphore.Inspect{}, Maintain{})
-	a.equal(a.reply.Recovery, time.Duration(0))
-	a.raw("ZADD", "k:holders", "inf", "raw")
-	a.want("!x@0")
-	a.equal(a.info().Recovery, time.Duration(0))
 }
 
 // A raw fleet's reaper returns the permits of expired grants. Raw clients pop them, and a call comes before their ZADDs.
-func TestReapedGrantsStartNoRecovery(t *testing.T) {
+func TestReapedGrantsAddNoPermit(t *testing.T) {
 	f := newFixture(t)
 	for _, tt := range []struct{ capacity, reaped int }{{1, 1}, {8, 1}, {18, 17}, {400, 300}} {
 		for _, request := range []any{semaphore.Inspect{}, acquire("new"), release("0"), semaphore.Renew{Holder: "0"}} {
@@ -208,6 +251,7 @@ func TestReapedGrantsStartNoRecovery(t *testing.T) {
 				a := f.server("a")
 				a.complete(semaphore.Create{Capacity: int64(tt.capacity)})
 				a.complete(numbered(tt.reaped, acquire)...)
+				known := a.read()
 				for i := range tt.capacity - tt.reaped {
 					a.rawAcquire(fmt.Sprint("raw", i), a.now.Add(time.Hour).UnixMilli())
 				}
@@ -217,11 +261,10 @@ func TestReapedGrantsStartNoRecovery(t *testing.T) {
 					a.rawRelease(fmt.Sprint(i))
 					a.raw("RPOP", "k:permits")
 				}
-				a.complete(request)
+				a.persist(known, request)
 
-				info := a.info()
-				if info.Recovery != 0 {
-					t.Errorf("a false recovery stops grants for %v", info.Recovery)
+				if free := a.raw("LLEN", "k:permits"); free != int64(0) {
+					t.Errorf("%d permits were added", free)
 				}
 				a.wantPermits(0, int64(tt.capacity-tt.reaped))
 				a.equal(a.raw("HLEN", "k:grants"), int64(0))
@@ -230,140 +273,32 @@ func TestReapedGrantsStartNoRecovery(t *testing.T) {
 	}
 }
 
-// Putting the expired grant back into the holders would free its permit a second time.
-func TestRecoveryDropsAReapedGrant(t *testing.T) {
-	a := newFixture(t).server("a")
-	a.want("x@0", withCapacity("x", 1))
-	a.advance(time.Minute)
-	a.rawRelease("x")
-	a.raw("RPOP", "k:permits")
-	a.raw("DEL", "k:meta")
-
-	a.want("nil", withCapacity("y", 1))
-	a.wantPermits(0, 0)
-}
-
-// setupOneLongLease returns a semaphore with one free permit. The holder "long" has two for an hour, and 300 others have
-// one for 30 seconds. So a sample of the records is unlikely to include the long lease.
-func setupOneLongLease(t *testing.T) *server {
+// A sample of the records is unlikely to include the one long lease.
+func TestExpiredGrantsDoNotHideLostHolders(t *testing.T) {
 	a, _ := setup(t, 303)
 	a.complete(numbered(300, acquire)...)
 	a.complete(semaphore.Acquire{Holder: "long", Permits: 2, Lease: time.Hour})
-	return a
-}
-
-func TestExpiredGrantsDoNotHideLostHolders(t *testing.T) {
-	a := setupOneLongLease(t)
 	a.raw("DEL", "k:holders")
 	a.advance(time.Minute)
-	a.complete(Replenish{All: true})
-	a.equal(a.info().Recovery, 59*time.Minute)
-}
-
-func TestExpiredGrantsDoNotHideLostHoldersAfterAShrink(t *testing.T) {
-	a := setupOneLongLease(t)
-	a.raw("RPOP", "k:permits")
-	a.complete(semaphore.Resize{Capacity: semaphore.SomeInt(2)})
-	a.raw("DEL", "k:holders")
-	a.raw("ZADD", "k:holders", "inf", "raw")
-	a.rawRelease("raw")
-
-	a.advance(time.Minute)
-	a.equal(a.complete(acquire("third"))[0].Value, nil)
-}
-
-func TestExpiredGrantsDoNotHideALostHolderFromItsRelease(t *testing.T) {
-	a := setupOneLongLease(t)
-	a.raw("DEL", "k:holders")
-	a.advance(time.Minute)
-	a.equal(a.complete(release("long"))[0].Value, semaphore.Number(1))
-	a.equal(a.info().Recovery, time.Duration(0))
-}
-
-func TestRecoveryDoesNotRefillTheList(t *testing.T) {
-	a, _ := setup(t, 2)
-	a.want("x@0", acquire("x"))
-	a.rawAcquire("raw", a.now.Add(time.Second).UnixMilli())
-	a.raw("DEL", "k:holders")
-	a.want("0", Replenish{All: true})
-
-	a.advance(time.Minute)
-	a.want("2", Replenish{All: true})
-}
-
-func TestLossDuringARecoveryDoesNotEndIt(t *testing.T) {
-	a := newFixture(t).server("a")
-	a.want("x@0", withCapacity("x", 2))
-	for _, key := range []string{"k:holders", "k:holders", "k:meta", "k:grants", "k:meta"} {
-		a.raw("DEL", key)
-		results := a.do(withCapacity("y", 2), Replenish{All: true}, semaphore.Inspect{})
-		a.equal([]any{results[0].Value, results[1].Value}, []any{nil, semaphore.Number(0)})
-		a.equal(results[2].Value.(*semaphore.Info).Recovery, 30*time.Second)
-	}
-}
-
-func TestLostSemaphoreStaysWithItsClients(t *testing.T) {
-	a := newFixture(t).server("a")
-	a.want("x@0 1", withCapacity("x", 2), release("x"))
-	before := a.info()
-	a.raw("DEL", "k:meta")
-	a.want("nil NOSEM", Maintain{}, acquire("x"))
-	a.equal(a.raw("PTTL", "k:meta"), int64(-1))
-
-	a.want("x@0", withCapacity("x", 2))
-	after := a.info()
-	a.equal([]any{after.CapacitySource, after.Settings}, []any{before.CapacitySource, before.Settings})
-}
-
-func TestRecoveryFromPersistNeedsAnOperator(t *testing.T) {
-	a, _ := setup(t, 2)
-	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 2, Lease: semaphore.Persist})
-	a.raw("DEL", "k:grants")
-	a.want("nil", acquire("y"))
-	a.equal(a.reply.Recovery, semaphore.Persist)
-
-	a.advance(time.Hour)
-	a.equal(a.info().Recovery, semaphore.Persist)
-	a.want("1", release("x"))
-	a.want("y@0 z@1", acquire("y"), acquire("z"))
-}
-
-func TestRecoveryDoesNotWaitForReleasedOrLaterHolders(t *testing.T) {
-	a, _ := setup(t, 3)
-	a.want("x@0", acquire("x"))
-	a.raw("DEL", "k:grants")
-	a.want("Queued", wait("y"))
-	a.rawAcquire("raw", "inf")
-
-	a.want("1", release("x"))
-	a.want("!y@0")
+	a.persist(noCopy, Replenish{All: true})
+	a.wantPermits(301, 2)
 }
 
 func TestReleasesDoNotHideALoss(t *testing.T) {
 	for _, key := range []string{"k:holders", "k:grants", "k:slots"} {
 		a, _ := setup(t, 4)
 		a.want("w@0 x@1 y@2 1", acquire("w"), acquire("x"), acquire("y"), release("w"))
+		token := a.reply.Results[1].Value.(*semaphore.Grant).Token
+		known := a.read()
 		a.raw("DEL", key)
-		a.want("1", release("x"))
-		a.want("nil", acquire("z"))
-		a.equal(a.info().Recovery, 30*time.Second)
+
+		a.equal(a.persist(known, semaphore.Release{Holder: "x", Token: token})[0].Value, semaphore.Number(1))
+		a.persist(a.readUnlessLost(known), semaphore.Inspect{})
+		a.want("p@0 q@1 r@3 nil", acquire("p"), acquire("q"), acquire("r"), acquire("s"))
 	}
 }
 
-func TestLossOfExpiredGrantsDelaysNobody(t *testing.T) {
-	for _, key := range []string{"k:holders", "k:grants", "k:meta"} {
-		a := newFixture(t).server("a")
-		a.want("x@0", withCapacity("x", 1))
-		a.raw("DEL", key)
-		a.advance(time.Minute)
-		if key == "k:holders" {
-			a.want("1", Replenish{All: true}) // a reaper and a raw client that has just popped leave the same keys
-		}
-		a.want("y@0", withCapacity("y", 1))
-	}
-}
-
-func TestRawHolderThatAlsoWaitsCausesNoRecovery(t *testing.T) {
+func TestRawHolderThatAlsoWaitsIsNoLoss(t *testing.T) {
 	a, _ := setup(t, 2)
 	a.rawAcquire("other", "inf")
 	a.want("x@0 Queued", acquire("x"), wait("w"))
@@ -372,7 +307,6 @@ func TestRawHolderThatAlsoWaitsCausesNoRecovery(t *testing.T) {
 
 	a.want("nil", acquire("w"))
 	a.want("1 !w@0", release("x"))
-	a.equal(a.info().Recovery, time.Duration(0))
 }
 
 func TestEachPairOfKeysIsLostUnderLoad(t *testing.T) {
@@ -414,6 +348,7 @@ type load struct {
 	operator bool           // an operator sets the capacity, and not the clients
 	capacity int64          // the operator's
 	jobs     map[string]job // by holder
+	known    semaphoreCopy
 }
 
 // job works until it releases its grant or its lease ends.
@@ -428,12 +363,9 @@ func (l *load) loseKeys(first, second string) {
 	for step := 0; len(l.jobs) < 2 || (step < 20 && l.raw("EXISTS", first, second) != int64(2)); step++ {
 		l.run(1)
 	}
-	source := l.info().CapacitySource
+	source := l.execute(semaphore.Inspect{}).(*semaphore.Info).CapacitySource
 
 	l.raw("DEL", first, second)
-	if first == "k:holders" && second == "k:grants" {
-		clear(l.jobs) // no record of them is left
-	}
 	l.run(40)
 
 	// Once the clients have left, all permits and slots are free.
@@ -494,7 +426,19 @@ func (l *load) execute(requests ...any) (last any) {
 		requests = slices.Insert(requests, 0, any(semaphore.Create{Capacity: l.capacity, Settings: settings, IfAbsent: true}))
 	}
 	for len(requests) > 0 {
-		for _, result := range l.do(requests...) {
+		reply, err := l.send(l.nextCall(requests...))
+		if errors.Is(err, ErrLost) {
+			l.mend(l.known)
+			continue
+		}
+		l.equal(err, nil)
+		l.call.Revision = reply.Journal.After.Revision()
+		l.known = l.readUnlessLost(l.known)
+
+		for _, result := range reply.Results {
+			if _, isQueued := result.Value.(Queued); isQueued {
+				l.waiting = true
+			}
 			if grant, ok := result.Value.(*semaphore.Grant); ok {
 				l.start(grant)
 			}
@@ -542,14 +486,4 @@ func slotsOf(jobs map[string]job) []int64 {
 
 func hasDuplicates(sorted []int64) bool {
 	return len(slices.Compact(slices.Clone(sorted))) < len(sorted)
-}
-
-func TestHolderKeepsItsAgeDuringARecovery(t *testing.T) {
-	a, _ := setup(t, 2)
-	a.want("x@0", acquire("x"))
-	a.advance(10 * time.Second)
-	a.raw("DEL", "k:holders")
-	a.complete(Replenish{All: true})
-	a.equal(a.info().Recovery > 0, true)
-	a.equal(a.holders()[0].Held, 10*time.Second)
 }

@@ -1,19 +1,22 @@
-package redisbackend
+package rawclients
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 
-// graceHook is a hook of the reconciler's Redis client. It acts at fixed points of the grace period, however slow the
+// graceHook is a hook of the replenisher's Redis client. It acts at fixed points of the grace period, however slow the
 // machine is. Each point is a command, such as "zcard 1" for the first ZCARD, and its action follows that command.
 type graceHook struct {
 	actions map[string]func() // those that have not run yet
@@ -48,22 +51,59 @@ func (g graceHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
+// directWorkers makes each call itself. The library must have a gate that a silence does not close.
+type directWorkers struct {
+	Workers
+	t       *testing.T
+	caller  script.Caller
+	client  *redis.Client
+	number  uint64
+	waiting bool
+}
+
+func (w *directWorkers) Prepare(_ string, call *script.Call) error {
+	w.number++
+	call.Number = w.number
+	call.Deadline = math.MaxInt64
+	call.Watermark = "watermark"
+	return nil
+}
+
+func (w *directWorkers) Follow(string, *script.Reply) {}
+
+func (w *directWorkers) do(request semaphore.Request) {
+	call := &script.Call{Ops: []*script.Op{{Request: request, Ticket: w.number + 1}}}
+	if w.waiting {
+		call.Acknowledged = w.number
+	}
+	w.Prepare("k", call)
+	texts, err := w.client.Do(w.t.Context(), w.caller.NewSession("k").Command(call)...).StringSlice()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	reply, err := script.ParseReply(texts, call.Ops)
+	if err != nil || len(reply.Results) == 0 || reply.Results[0].Err != nil {
+		w.t.Fatalf("%+v: got %+v and the error %v", request, reply, err)
+	}
+	if _, isQueued := reply.Results[0].Value.(script.Queued); isQueued {
+		w.waiting = true
+	}
+}
+
 // leak is a semaphore k with capacity 3 and no free permit. "ours" holds one permit, and the raw client "raw"
 // another. A second raw client has popped the last permit, and has not sent its ZADD.
 type leak struct {
-	t      *testing.T
-	ctx    context.Context // of the reconciler
-	redis  *redisd.Server
-	engine *Engine
+	*directWorkers
+	ctx   context.Context // of the replenisher
+	redis *redisd.Server
 }
 
 func newLeak(t *testing.T) *leak {
 	r := redisd.Run(t)
-	e := open(t, r.URL(), func(c *Config) {
-		c.ReconcileEvery = time.Hour
-		c.ReconcileGrace = 100 * time.Millisecond
-	})
-	s := &leak{t: t, ctx: t.Context(), redis: r, engine: e}
+	layout, _ := script.NewLayout("sem:", false)
+	caller := script.Caller{ID: "a", Library: script.NewLibrary(), Layout: layout, Limits: semaphore.DefaultLimits(), ReplyTTL: time.Hour}
+	r.MustDo(t, "FUNCTION", "LOAD", strings.Replace(caller.Library.Source, "      end_silence(known)\n", "", 1))
+	s := &leak{directWorkers: &directWorkers{t: t, caller: caller, client: dial(t, r)}, ctx: t.Context(), redis: r}
 
 	s.do(semaphore.Create{Key: "k", Capacity: 3})
 	s.acquire("ours", 1)
@@ -72,10 +112,14 @@ func newLeak(t *testing.T) *leak {
 	return s
 }
 
-func (s *leak) do(request semaphore.Request) {
-	if reply := one(s.engine, request); reply.Err != nil {
-		s.t.Fatalf("%+v: %v", request, reply.Err)
-	}
+func dial(t *testing.T, r *redisd.Server) *redis.Client {
+	client := redis.NewClient(&redis.Options{Addr: r.Addr, ReadTimeout: -1})
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
+func (s *leak) replenisher(client *redis.Client) *Replenisher {
+	return NewReplenisher(s.ctx, Config{Caller: s.caller, Client: client, Workers: s, Grace: 100 * time.Millisecond})
 }
 
 // acquire returns as soon as the holder has its permits or is in the queue.
@@ -94,50 +138,49 @@ func (s *leak) zadd(holder string) {
 // zrem is the first half of a release in two commands.
 func (s *leak) zrem(holder string) { s.redis.MustDo(s.t, "ZREM", "sem:k:holders", holder) }
 
-// restore runs one grace period with the actions, and checks how many permits the reconciler has restored.
-func (s *leak) restore(want int64, actions map[string]func()) {
+// replenish runs one grace period with the actions, and checks how many permits it has added.
+func (s *leak) replenish(want int64, actions map[string]func()) {
 	s.t.Helper()
-	client := redis.NewClient(&redis.Options{Addr: s.redis.Addr})
-	defer client.Close()
+	client := dial(s.t, s.redis)
 	client.AddHook(graceHook{actions: actions, seen: map[string]int{}})
 	planned := len(actions)
 
-	got, err := newReplenisher(s.engine.env, client, s.engine.workers).replenishIfQuiet(s.ctx, "k")
+	got, err := s.replenisher(client).replenishIfQuiet(s.ctx, "k")
 	if err != nil && !errors.Is(err, errInUse) && s.ctx.Err() == nil {
 		s.t.Fatal(err)
 	}
 	if got != want {
-		s.t.Errorf("restored %v permits, want %v", got, want)
+		s.t.Errorf("added %v permits, want %v", got, want)
 	}
 	if len(actions) == planned {
 		s.t.Error("no action has run")
 	}
 }
 
-func TestReconcilerRestoresALostPermit(t *testing.T) {
+func TestReplenisherReplacesALostPermit(t *testing.T) {
 	t.Parallel()
 	t.Run("beside renewals", func(t *testing.T) {
 		s := newLeak(t)
-		s.restore(1, map[string]func(){early: s.renew, inSecondHalf: s.renew})
+		s.replenish(1, map[string]func(){early: s.renew, inSecondHalf: s.renew})
 	})
 
 	t.Run("while permits go straight to waiters", func(t *testing.T) {
 		s := newLeak(t)
 		s.acquire("first", 1)
 		s.acquire("second", 1)
-		s.restore(1, map[string]func(){
+		s.replenish(1, map[string]func(){
 			early:        func() { s.release("ours") },
 			inSecondHalf: func() { s.release("first") },
 		})
 	})
 }
 
-func TestReconcilerInventsNoPermit(t *testing.T) {
+func TestReplenisherInventsNoPermit(t *testing.T) {
 	t.Parallel()
 	t.Run("if a permit has passed through the List", func(t *testing.T) {
 		s := newLeak(t)
 		s.zadd("slow")
-		s.restore(0, map[string]func(){beforeFirstCount: func() {
+		s.replenish(0, map[string]func(){beforeFirstCount: func() {
 			s.release("ours")
 			s.redis.MustDo(t, "RPOP", "sem:k:permits")
 		}})
@@ -146,12 +189,12 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 	t.Run("for a client that stalls after its ZREM", func(t *testing.T) {
 		s := newLeak(t)
 		s.zadd("slow")
-		s.restore(0, map[string]func(){early: func() { s.zrem("raw") }})
+		s.replenish(0, map[string]func(){early: func() { s.zrem("raw") }})
 	})
 
 	t.Run("if a slow ZADD hides a later ZREM", func(t *testing.T) {
 		s := newLeak(t)
-		s.restore(0, map[string]func(){
+		s.replenish(0, map[string]func(){
 			inSecondHalf: func() { s.zadd("slow") },
 			late:         func() { s.zrem("raw") },
 		})
@@ -160,14 +203,14 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 	t.Run("for a ZREM after the last count", func(t *testing.T) {
 		s := newLeak(t)
 		s.zadd("slow")
-		s.restore(0, map[string]func(){afterLastCount: func() { s.zrem("raw") }})
+		s.replenish(0, map[string]func(){afterLastCount: func() { s.zrem("raw") }})
 	})
 
 	t.Run("if a higher capacity hides a ZREM", func(t *testing.T) {
 		s := newLeak(t)
 		s.zadd("slow")
 		s.acquire("waiter", 1)
-		s.restore(0, map[string]func(){inSecondHalf: func() {
+		s.replenish(0, map[string]func(){inSecondHalf: func() {
 			s.do(semaphore.Resize{Key: "k", Capacity: semaphore.SomeInt(4)})
 			s.zrem("raw")
 		}})
@@ -177,7 +220,7 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 		s := newLeak(t)
 		s.acquire("waiter", 2)
 		s.redis.MustDo(t, "RPUSH", "sem:k:reserved", 1) // the last permit went here, and not to a raw client
-		s.restore(0, map[string]func(){inSecondHalf: func() {
+		s.replenish(0, map[string]func(){inSecondHalf: func() {
 			s.release("ours")
 			s.zrem("raw")
 		}})
@@ -188,12 +231,12 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 		ctx, halt := context.WithCancel(t.Context())
 		defer halt()
 		s.ctx = ctx
-		s.restore(0, map[string]func(){late: halt})
+		s.replenish(0, map[string]func(){late: halt})
 	})
 
 	t.Run("and reports no error, if the semaphore is deleted", func(t *testing.T) {
 		s := newLeak(t)
-		s.restore(0, map[string]func(){early: func() { s.do(semaphore.Delete{Key: "k", Force: true}) }})
+		s.replenish(0, map[string]func(){early: func() { s.do(semaphore.Delete{Key: "k", Force: true}) }})
 	})
 }
 
@@ -201,24 +244,12 @@ func TestReconcilerInventsNoPermit(t *testing.T) {
 func TestQuietListOfABusySemaphoreProvesALossOnlyBesideAFreePermit(t *testing.T) {
 	t.Parallel()
 	s := newLeak(t)
-	r := newReplenisher(s.engine.env, s.engine.client.Redis(), s.engine.workers)
-	r.busyAt["k"] = time.Now().Add(time.Hour) // however slow the machine is
+	r := s.replenisher(s.client)
 	for want := range int64(2) {
-		if got, err := r.tryGrace(t.Context(), "k"); got != want || err != nil {
-			t.Errorf("restored %d permits with the error %v, want %d", got, err, want)
+		if got, err := r.tryGrace(t.Context(), "k", true); got != want || err != nil {
+			t.Errorf("added %d permits with the error %v, want %d", got, err, want)
 		}
 		s.release("ours")
-	}
-}
-
-func TestRawHoldersOfAllPermitsMakeASemaphoreBusy(t *testing.T) {
-	t.Parallel()
-	s := newLeak(t)
-	s.zrem("raw")
-	s.redis.MustDo(t, "ZADD", "sem:k:holders", time.Now().Add(time.Hour).Unix(), "in seconds")
-	r := s.engine.replenisher
-	if _, err := newReconciler(r, r.client).probe(t.Context(), []string{"k"}); err != nil || r.busyAt["k"].IsZero() {
-		t.Errorf("got the busy semaphores %v and the error %v, want k", r.busyAt, err)
 	}
 }
 

@@ -1,4 +1,4 @@
-package redisbackend
+package rawclients
 
 import (
 	"context"
@@ -8,17 +8,18 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/redisbackend/internal/script"
+	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/semaphore"
 )
 
 // graceSteps is how often a grace period counts the holders again. A ZADD hides a ZREM only within the same step.
 const graceSteps = 10
 
-// replenishIfQuiet restores the missing permits if the Lists of free permits stay untouched for the grace period. WATCH
+// replenishIfQuiet adds the missing permits if the Lists of free permits stay untouched for the grace period. WATCH
 // proves that nobody has taken a permit meanwhile. It returns their number, or errInUse if the semaphore is busy.
-func (r *replenisher) replenishIfQuiet(ctx context.Context, name string) (restored int64, err error) {
+func (r *Replenisher) replenishIfQuiet(ctx context.Context, name string) (added int64, err error) {
 	// If Redis refused MULTI, it would run the call whatever WATCH has seen.
-	reason, err := r.client.Do(ctx, r.env.caller.Library.CheckTransaction(r.env.layout)...).Text()
+	reason, err := r.Client.Do(ctx, r.Caller.Library.CheckTransaction(r.Caller.Layout)...).Text()
 	if err == nil {
 		return 0, errors.New(reason)
 	}
@@ -26,31 +27,31 @@ func (r *replenisher) replenishIfQuiet(ctx context.Context, name string) (restor
 		return 0, err
 	}
 
-	err = r.client.Watch(ctx, func(tx *redis.Tx) error {
+	err = r.Client.Watch(ctx, func(tx *redis.Tx) error {
 		if err := r.awaitGrace(ctx, tx, name); err != nil {
 			return err
 		}
-		restored, err = r.replenishAll(ctx, tx, name)
+		added, err = r.replenishAll(ctx, tx, name)
 		return err
-	}, r.env.layout.Permits(name), r.env.layout.Reserved(name))
-	return restored, err
+	}, r.Caller.Layout.Permits(name), r.Caller.Layout.Reserved(name))
+	return added, err
 }
 
 // awaitGrace waits for the grace period. Every renewal touches the ZSET, so it watches that key only at the end, and
 // compares counts instead. If they change, a raw client may be between a separate ZREM and RPUSH, and it returns
 // errInUse.
-func (r *replenisher) awaitGrace(ctx context.Context, tx *redis.Tx, name string) error {
+func (r *Replenisher) awaitGrace(ctx context.Context, tx *redis.Tx, name string) error {
 	first, err := r.count(ctx, tx, name)
 	if err != nil {
 		return err
 	}
 
 	for step := 1; step <= graceSteps; step++ {
-		if !sleep(ctx, r.env.ReconcileGrace/graceSteps) {
+		if !timing.Sleep(ctx, r.Grace/graceSteps, nil) {
 			return ctx.Err() // tx has its connection already, so it would ignore the cancellation
 		}
 		if step == graceSteps {
-			if err := tx.Watch(ctx, r.env.layout.Holders(name)).Err(); err != nil {
+			if err := tx.Watch(ctx, r.Caller.Layout.Holders(name)).Err(); err != nil {
 				return err
 			}
 		}
@@ -70,31 +71,28 @@ func (r *replenisher) awaitGrace(ctx context.Context, tx *redis.Tx, name string)
 type counts struct{ capacity, held int64 }
 
 // count reads the counts of a semaphore. A deleted one has capacity 0.
-func (r *replenisher) count(ctx context.Context, tx *redis.Tx, name string) (counts, error) {
-	capacity, err := tx.HGet(ctx, r.env.layout.Meta(name), "capacity").Int64()
+func (r *Replenisher) count(ctx context.Context, tx *redis.Tx, name string) (counts, error) {
+	capacity, err := tx.HGet(ctx, r.Caller.Layout.Meta(name), "capacity").Int64()
 	if err != nil && !errors.Is(err, redis.Nil) {
 		return counts{}, err
 	}
-	held, err := tx.ZCard(ctx, r.env.layout.Holders(name)).Result()
+	held, err := tx.ZCard(ctx, r.Caller.Layout.Holders(name)).Result()
 	return counts{capacity: capacity, held: held}, err
 }
 
-// replenishAll sends a Replenish in a transaction. That bypasses the key worker, so it needs a session of its own. It
+// replenishAll sends a Replenish in a transaction. That bypasses the worker, so it needs a session of its own. It
 // needs no deadline, because the transaction fails if anything has changed.
-func (r *replenisher) replenishAll(ctx context.Context, tx *redis.Tx, name string) (int64, error) {
-	caller := r.env.caller
+func (r *Replenisher) replenishAll(ctx context.Context, tx *redis.Tx, name string) (int64, error) {
+	caller := r.Caller
 	caller.ID += "-reconciler"
 	call := &script.Call{
-		Number:   r.env.sequence.Add(1),
-		Deadline: math.MaxInt64,
 		Admitted: true, // each watcher makes one call per grace period at most
 		Ops:      []*script.Op{{Request: script.Replenish{Key: name, All: true}}},
 	}
-	watermark, err := r.env.watermark(r.env.layout.Permits(name))
-	if err != nil {
+	if err := r.Workers.Prepare(name, call); err != nil {
 		return 0, err
 	}
-	r.env.guard(name, call, watermark)
+	call.Deadline = math.MaxInt64
 
 	pipe := tx.TxPipeline()
 	command := pipe.Do(ctx, caller.NewSession(name).Command(call)...)
@@ -107,18 +105,12 @@ func (r *replenisher) replenishAll(ctx context.Context, tx *redis.Tx, name strin
 		return 0, err
 	}
 
-	// If Redis has deferred the Replenish, the key worker finishes what was in its way, and the next pass tries again.
-	if reply.Unfinished {
-		w := r.workers.lock(name)
-		w.requestAdmission()
-		w.unlockAndSubmit()
-	}
+	r.Workers.Follow(name, reply)
 
-	r.env.report(name, reply)
-	var restored semaphore.Number
+	var added semaphore.Number
 	for _, result := range reply.Results {
 		n, _ := result.Value.(semaphore.Number)
-		restored += n
+		added += n
 	}
-	return int64(restored), nil
+	return int64(added), nil
 }

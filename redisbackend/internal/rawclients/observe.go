@@ -1,4 +1,4 @@
-package redisbackend
+package rawclients
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/redisbackend/internal/script"
+	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -58,9 +59,9 @@ func (s *shortfall) lost() int64 {
 	return int64(count)
 }
 
-// observe restores the permits that a busy semaphore has lost, and returns their number. It returns errInUse as soon as
+// observe adds the permits that a busy semaphore has lost, and returns their number. It returns errInUse as soon as
 // none is missing, or if the readings allow no verdict.
-func (r *replenisher) observe(ctx context.Context, name string) (int64, error) {
+func (r *Replenisher) observe(ctx context.Context, name string) (int64, error) {
 	var s shortfall
 	for s.windows < maxWindows {
 		missing, reconciled, err := r.readWindow(ctx, name)
@@ -74,18 +75,18 @@ func (r *replenisher) observe(ctx context.Context, name string) (int64, error) {
 
 		// Other servers observe too. If one was quicker, that shows in this window, or it makes the request fail.
 		if lost := s.lost(); lost > 0 {
-			replies := make([]semaphore.Reply, 1)
-			r.workers.do([]semaphore.Request{script.Replenish{Key: name, Lost: lost, IfReconciled: reconciled}}, replies, time.Now())
-			restored, _ := replies[0].Value.(semaphore.Number)
-			return int64(restored), replies[0].Err
+			request := script.Replenish{Key: name, Lost: lost, IfReconciled: reconciled}
+			reply := r.Workers.Do([]semaphore.Request{request}, time.Now())[0]
+			added, _ := reply.Value.(semaphore.Number)
+			return int64(added), reply.Err
 		}
 	}
 	return 0, errInUse
 }
 
 // readWindow returns the Missing of each Reading in one window, and the Reconciled of the first.
-func (r *replenisher) readWindow(ctx context.Context, name string) (missing []int64, reconciled int64, err error) {
-	window := r.env.ReconcileGrace / graceSteps
+func (r *Replenisher) readWindow(ctx context.Context, name string) (missing []int64, reconciled int64, err error) {
+	window := r.Grace / graceSteps
 	began := time.Now()
 	for len(missing) == 0 || time.Since(began) < window {
 		reading, err := r.read(ctx, name)
@@ -100,7 +101,7 @@ func (r *replenisher) readWindow(ctx context.Context, name string) (missing []in
 		}
 		missing = append(missing, reading.Missing)
 
-		if !sleep(ctx, window/readingsPerWindow) {
+		if !timing.Sleep(ctx, window/readingsPerWindow, nil) {
 			return nil, 0, ctx.Err()
 		}
 	}

@@ -1,0 +1,64 @@
+package upkeep
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/semserver/semserver/redisbackend/internal/timing"
+)
+
+// A roster has the servers that this one has heard lately. Its clock runs only while Redis answers, so it outlasts an
+// outage. The zero value is empty.
+type roster struct {
+	clock time.Duration
+	peers map[string]*peer
+
+	// echoUntil is how long the last message from this server itself counts. Without one, it may miss the others too.
+	echoUntil time.Duration
+}
+
+type peer struct {
+	heardAt  time.Duration
+	answered uint64 // the last question of this server that it has answered
+}
+
+// advance moves the clock, after Redis has answered a message that followed the previous one by elapsed.
+func (r *roster) advance(elapsed time.Duration) {
+	r.clock += min(elapsed, timing.Beat)
+	maps.DeleteFunc(r.peers, func(_ string, p *peer) bool { return r.clock-p.heardAt > timing.PeerSilence })
+}
+
+func (r *roster) hearItself() { r.echoUntil = r.clock + timing.PeerSilence }
+
+func (r *roster) hearsItself() bool { return r.clock < r.echoUntil }
+
+// hear records a message from another server, and reports whether that server is new.
+func (r *roster) hear(id string, answered uint64) (isNew bool) {
+	p := r.peers[id]
+	isNew = p == nil
+	if isNew {
+		if r.peers == nil {
+			r.peers = map[string]*peer{}
+		}
+		p = new(peer)
+		r.peers[id] = p
+	}
+	p.heardAt = r.clock
+	p.answered = max(p.answered, answered)
+	return isNew
+}
+
+// isAlone reports whether there is no other server. At first, the others may not have replied yet.
+func (r *roster) isAlone() bool { return len(r.peers) == 0 && r.clock >= timing.Beat }
+
+func (r *roster) ids() []string { return slices.Collect(maps.Keys(r.peers)) }
+
+func (r *roster) allHaveAnswered(question uint64) bool {
+	for _, p := range r.peers {
+		if p.answered < question {
+			return false
+		}
+	}
+	return true
+}
