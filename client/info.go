@@ -33,7 +33,6 @@ type Info struct {
 	NextExpiry time.Duration // until the next lease expires, or Forever
 	NextStart  time.Duration // until the pause, the rate and the budget allow the next grant
 	Paused     time.Duration // until the pause ends
-	Recovery   time.Duration // until grants resume after Redis has lost a key, or Forever
 
 	Settings Settings // nil fields are unset
 	Revision int64    // rises with every change of the settings, the groups or a pause
@@ -77,7 +76,6 @@ const (
 	WaitRate        WaitReason = "rate"         // the one that all groups share
 	WaitBudget      WaitReason = "budget"       // the one that all groups share; unstable
 	WaitPause       WaitReason = "pause"
-	WaitRecovery    WaitReason = "recovery" // Redis has lost a key
 )
 
 // Counters count what has happened to a semaphore since it was created.
@@ -119,7 +117,6 @@ func newInfo(f fieldList) Info {
 		NextExpiry:      f.duration("next_expiry_ms"),
 		NextStart:       f.duration("next_start_ms"),
 		Paused:          f.duration("paused_ms"),
-		Recovery:        f.duration("recovery_ms"),
 		Settings:        newSettings(f),
 		Revision:        f.number("revision"),
 		Counters: Counters{

@@ -1758,9 +1758,6 @@ func packSemaphoreInfo(b []byte, v *semaphore.Info) []byte {
 	if v.Paused != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xa6Paused"), int64(v.Paused))
 	}
-	if v.Recovery != 0 {
-		b = msgp.AppendInt64(m.key(b, "\xa8Recovery"), int64(v.Recovery))
-	}
 	if v.WaitReason != 0 {
 		b = msgp.AppendUint64(m.key(b, "\xaaWaitReason"), uint64(v.WaitReason))
 	}
@@ -1821,8 +1818,6 @@ func unpackSemaphoreInfo(u *unpacker) (v semaphore.Info) {
 			v.NextStart = time.Duration(u.int64())
 		case "Paused":
 			v.Paused = time.Duration(u.int64())
-		case "Recovery":
-			v.Recovery = time.Duration(u.int64())
 		case "WaitReason":
 			v.WaitReason = semaphore.WaitReason(u.uint64())
 		case "BudgetAvailable":

@@ -160,7 +160,6 @@ type Info struct {
 	NextExpiry      OptionalDuration // until the next lease expires, if any does
 	NextStart       time.Duration    // until the pause, the rate and the budget allow a grant; 0 if they do now
 	Paused          time.Duration    // until the pause ends; 0 if there is none
-	Recovery        time.Duration    // until grants resume after Redis has lost a key; Persist if that needs an operator
 	WaitReason      WaitReason       // why the waiters wait; WaitNone if there are none
 	BudgetAvailable int64            // tokens in the budget: negative in debt, 0 without a budget
 	Groups          int64            // number of groups that a Groups request would list; 0 in Redis mode
@@ -172,8 +171,8 @@ type Info struct {
 }
 
 // WaitReason says what keeps a request from being granted. Of the rates and budgets, only the one that lasts longest
-// counts. If several reasons remain, the order is: a recovery, a pause, the group's limit, the group's rate or budget,
-// the capacity, and the semaphore's rate or budget.
+// counts. If several reasons remain, the order is: a pause, the group's limit, the group's rate or budget, the capacity,
+// and the semaphore's rate or budget.
 type WaitReason uint8
 
 // The reasons to wait.
@@ -186,7 +185,6 @@ const (
 	WaitRate                          // the rate that all groups share
 	WaitBudget                        // the budget that all groups share
 	WaitPause
-	WaitRecovery // Redis has lost a key; see Info.Recovery
 )
 
 // String returns the name of the reason on the wire.
@@ -206,8 +204,6 @@ func (r WaitReason) String() string {
 		return "budget"
 	case WaitPause:
 		return "pause"
-	case WaitRecovery:
-		return "recovery"
 	default:
 		return "none"
 	}

@@ -67,8 +67,8 @@ func (opts *deleteOptions) confirmAndDelete(ctx context.Context, c *client.Clien
 		return false, err
 	}
 
-	operation := fmt.Sprintf("delete %s (%v of %d permits held, %d waiting)",
-		termtext.Quote(opts.name), ifHoldersKnown(info, info.InUse), info.Capacity, info.Waiters)
+	operation := fmt.Sprintf("delete %s (%d of %d permits held, %d waiting)",
+		termtext.Quote(opts.name), info.InUse, info.Capacity, info.Waiters)
 	if err := opts.confirm.ask(ctx, operation); err != nil {
 		return false, err
 	}

@@ -101,9 +101,6 @@ func checkDrained(sem *settings.Semaphore) error {
 	if !sem.Paused {
 		return exitErrorf(exitNoPermit, "%s is not paused", name)
 	}
-	if sem.Recovering {
-		return exitErrorf(exitNoPermit, "%s is not drained; it is recovering, because Redis has lost a key", name)
-	}
 	if sem.Taken > 0 {
 		return exitErrorf(exitNoPermit, "%s is not drained; permits in use or in quarantine: %d", name, sem.Taken)
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -32,15 +31,6 @@ func newHoldersCommand(a *app) *cobra.Command {
 }
 
 func (opts *holdersOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	// Ask before listing, or the holders could be rebuilt in between. The user may be allowed only to list.
-	info, err := c.Info(ctx, opts.name)
-	if err != nil && !errors.Is(err, &client.Error{Code: "NOPERM"}) {
-		return err
-	}
-	if hasLostHolders(info) {
-		return exitErrorf(exitNoPermit, "the holders are unknown until the server has rebuilt their list, which Redis has lost")
-	}
-
 	list := listing[client.HolderInfo]{
 		header: row{"HOLDER", "PERMITS", "EXPIRES", "HELD", "LABEL", "GROUP", "COST", "TOKEN", "SLOT"},
 		empty:  "no holders",

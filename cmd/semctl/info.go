@@ -43,21 +43,14 @@ func formatInfo(info client.Info, wide bool) string {
 		{"name", info.Name},
 		{"capacity", info.Capacity},
 		{"capacity set by", string(info.CapacitySource)},
-		{"in use", ifHoldersKnown(info, info.InUse)},
+		{"in use", info.InUse},
 		{"available", info.Available},
 	}
 	rows = appendNonZero(rows, "over capacity", info.Excess)
 	rows = appendNonZero(rows, "quarantined", info.Quarantined)
-	if !hasLostHolders(info) { // their permits only seem to be missing
-		rows = appendNonZero(rows, "missing permits", info.Missing)
-	}
+	rows = appendNonZero(rows, "missing permits", info.Missing)
 	rows = appendNonZero(rows, "surplus permits", info.Surplus)
-	if info.Recovery == client.Forever {
-		rows = append(rows, row{"recovering", "until you stop and release all holders"})
-	} else {
-		rows = appendNonZero(rows, "recovering for", info.Recovery)
-	}
-	rows = append(rows, row{"holders", ifHoldersKnown(info, info.Holders)}, row{"waiters", info.Waiters})
+	rows = append(rows, row{"holders", info.Holders}, row{"waiters", info.Waiters})
 	if info.Waiters > 0 {
 		rows = append(rows, row{"wait reason", info.WaitReason})
 	}
@@ -144,15 +137,4 @@ func oldestWait(info client.Info) any {
 		return "unknown"
 	}
 	return info.OldestWait
-}
-
-// hasLostHolders reports whether Redis has lost the key of the holders. They seem to be none until the server has rebuilt it.
-func hasLostHolders(info client.Info) bool { return info.Recovery != 0 && info.Holders == 0 }
-
-// ifHoldersKnown returns the cell for a count of holders, or of their permits.
-func ifHoldersKnown(info client.Info, count int64) any {
-	if hasLostHolders(info) {
-		return "unknown"
-	}
-	return count
 }

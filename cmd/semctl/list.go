@@ -55,18 +55,14 @@ func semaphoreRow(info client.Info) row {
 	}
 
 	return row{
-		info.Name, info.Capacity, ifHoldersKnown(info, info.InUse), info.Waiters, oldest, obstacle(info),
-		info.Available, ifHoldersKnown(info, info.Holders), unlessZero(info.Paused),
+		info.Name, info.Capacity, info.InUse, info.Waiters, oldest, obstacle(info),
+		info.Available, info.Holders, unlessZero(info.Paused),
 	}
 }
 
 // obstacle returns the wait reason to show. The server names one only if there are waiters. But requests without WAIT are
 // refused too, so a semaphore that grants nothing must not look free.
 func obstacle(info client.Info) client.WaitReason {
-	if info.Recovery != 0 {
-		return client.WaitRecovery
-	}
-
 	hasReason := info.WaitReason != client.WaitNone
 	if hasReason && info.WaitReason != client.WaitCapacity {
 		return info.WaitReason

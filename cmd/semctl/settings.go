@@ -110,7 +110,7 @@ func printSettings(ctx context.Context, c *client.Client, out *printer, name str
 		return printUnread(out, subject, err)
 	}
 
-	text := fmt.Sprintf("%s; in use %v, available %d", formatValues(settings.Values(info)), ifHoldersKnown(info, info.InUse), info.Available)
+	text := fmt.Sprintf("%s; in use %d, available %d", formatValues(settings.Values(info)), info.InUse, info.Available)
 	return out.print(append(subject, infoObject(info)...), text)
 }
 

@@ -584,7 +584,7 @@ components:
         last: {type: integer, format: int64}
     Summary:
       type: object
-      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason, recovery_ms]
+      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason]
       properties:
         name: {type: string}
         path: {type: string, description: "The URL path. Unlike name, it preserves bytes that are not UTF-8."}
@@ -597,7 +597,6 @@ components:
         paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
         next_start_ms: {type: integer, format: int64, description: "Until the pause, the rate and the budget allow a grant."}
         wait_reason: {$ref: "#/components/schemas/WaitReason"}
-        recovery_ms: {type: integer, format: int64, description: "Until grants resume after Redis has lost a key. -1 if that needs an operator."}
     IfRevision:
       type: integer
       format: int64
@@ -607,7 +606,7 @@ components:
     Semaphore:
       type: object
       required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason,
-        capacity_source, excess, quarantined, missing, surplus, recovery_ms, groups, lost_node_waiters, next_expiry_ms, last_token, min_token, fencing_rows,
+        capacity_source, excess, quarantined, missing, surplus, groups, lost_node_waiters, next_expiry_ms, last_token, min_token, fencing_rows,
         budget_available, revision, lease_ms, max_lease_ms, max_hold_ms, quarantine_ms, idle_ms, group_limit, max_waiters, rate, rate_period_ms,
         rate_burst, budget, budget_period_ms, budget_burst,
         group_rate, group_rate_period_ms, group_rate_burst, group_budget, group_budget_period_ms, group_budget_burst,
@@ -630,7 +629,6 @@ components:
         quarantined: {type: integer, format: int64}
         missing: {type: integer, format: int64, description: "Permits that were lost in Redis."}
         surplus: {type: integer, format: int64, description: "Permits that were duplicated in Redis."}
-        recovery_ms: {type: integer, format: int64, description: "Until grants resume after Redis has lost a key. -1 if that needs an operator."}
         groups: {type: integer, format: int64}
         lost_node_waiters: {type: integer, format: int64, description: "Waiters whose node has stopped or failed."}
         next_expiry_ms: {type: integer, format: int64, description: "Until the next lease expires, or -1."}
@@ -720,7 +718,7 @@ components:
         own_budget: {type: integer, format: int64, description: "Likewise for budget."}
     WaitReason:
       type: string
-      description: "The limit that is in the way: capacity, group_limit, group_rate, group_budget, rate, budget, pause or recovery. Without waiters, none."
+      description: "The limit that is in the way: capacity, group_limit, group_rate, group_budget, rate, budget or pause. Without waiters, none."
     Node:
       type: object
       required: [id, label, address, role, voter, self, applied_index, reachable, version, uptime_ms, lag]

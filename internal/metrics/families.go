@@ -95,9 +95,6 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 		singleGauge("scrape_omitted", "Matching semaphores that have no metrics because of --metrics-limit.", float64(snap.omitted)),
 	}
 
-	// After Redis has lost the key of the holders, they seem to be none until the server has rebuilt it.
-	withInUse := snap.where(func(s sample) bool { return s.info.Recovery == 0 || s.info.Holders > 0 })
-	inRecovery := snap.where(func(s sample) bool { return s.info.Recovery != 0 })
 	withOldestWait := snap.where(func(s sample) bool { return s.info.OldestWait != semaphore.UnknownAge })
 	withOldestGrant := snap.where(func(s sample) bool { return s.oldestGrant != semaphore.UnknownAge })
 	withRate := snap.where(func(s sample) bool { return s.info.Settings.Rate.Amount > 0 })
@@ -106,7 +103,7 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 	families = append(families,
 		snap.gauges("capacity", "Permits that can be held at once.",
 			func(s sample) float64 { return float64(s.info.Capacity) }),
-		withInUse.gauges("permits_in_use", "Permits in live grants. Absent while they are unknown.",
+		snap.gauges("permits_in_use", "Permits in live grants.",
 			func(s sample) float64 { return float64(s.info.InUse) }),
 		snap.gauges("waiters", "Requests in the queue.",
 			func(s sample) float64 { return float64(s.info.Waiters) }),
@@ -120,8 +117,6 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 			func(s sample) float64 { return s.info.NextStart.Seconds() }),
 		snap.gauges("paused_seconds", "Time until the pause ends.",
 			func(s sample) float64 { return s.info.Paused.Seconds() }),
-		inRecovery.gauges("recovering", "1 while nothing is granted because Redis has lost a key. Absent otherwise.",
-			func(sample) float64 { return 1 }),
 		snap.counters("releases_total", "Grants that were released.",
 			func(s sample) int64 { return s.info.Counters.Releases }),
 		snap.counters("expirations_total", "Leases that expired.",

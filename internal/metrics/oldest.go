@@ -117,15 +117,12 @@ func readOldestGrants(backend Reader, samples []sample) error {
 	var requests []semaphore.Request
 	counts := make([]int, len(samples)) // of each sample's requests
 	for i, s := range samples {
-		// During a recovery, Redis may have lost the list of holders.
-		if s.info.Holders > 0 || s.info.Recovery != 0 {
-			samples[i].oldestGrant = semaphore.UnknownAge
-		}
 		if s.info.Holders == 0 {
 			s.series.search = oldestSearch{}
 			continue
 		}
 
+		samples[i].oldestGrant = semaphore.UnknownAge
 		own := s.series.search.requests(s.series.key)
 		requests = append(requests, own...)
 		counts[i] = len(own)

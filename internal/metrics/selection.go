@@ -211,10 +211,8 @@ func (s *selection) findBusy(backend Reader, skipped []string, used map[string]b
 	return busy
 }
 
-// isOccupied reports whether a semaphore has holders or waiters. A recovery waits for holders, even if they are lost.
-func isOccupied(info *semaphore.Info) bool {
-	return info.InUse > 0 || info.Waiters > 0 || info.Recovery != 0
-}
+// isOccupied reports whether a semaphore has holders or waiters.
+func isOccupied(info *semaphore.Info) bool { return info.InUse > 0 || info.Waiters > 0 }
 
 // grantsOf returns the number of grants since a semaphore was created.
 func grantsOf(info *semaphore.Info) int64 {

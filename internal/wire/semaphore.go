@@ -33,7 +33,6 @@ type Semaphore struct {
 	Quarantined     int64  `json:"quarantined"`
 	Missing         int64  `json:"missing"`
 	Surplus         int64  `json:"surplus"`
-	RecoveryMS      int64  `json:"recovery_ms"` // or None
 	Groups          int64  `json:"groups"`
 	LostNodeWaiters int64  `json:"lost_node_waiters"`
 	NextExpiryMS    int64  `json:"next_expiry_ms"` // or None
@@ -100,10 +99,6 @@ func NewSemaphore(info *semaphore.Info) Semaphore {
 	if info.NextExpiry.Set {
 		nextExpiry = info.NextExpiry.Value.Milliseconds()
 	}
-	recovery := int64(None)
-	if info.Recovery != semaphore.Persist {
-		recovery = info.Recovery.Milliseconds()
-	}
 	return Semaphore{
 		Summary: Summary{
 			Name:         info.Name,
@@ -120,7 +115,6 @@ func NewSemaphore(info *semaphore.Info) Semaphore {
 		Quarantined:     info.Quarantined,
 		Missing:         info.Missing,
 		Surplus:         info.Surplus,
-		RecoveryMS:      recovery,
 		Groups:          info.Groups,
 		LostNodeWaiters: info.LostNodeWaiters,
 		NextExpiryMS:    nextExpiry,

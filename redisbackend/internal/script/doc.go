@@ -18,7 +18,6 @@
 //	event       the end of a wait, reported to the waiter's server
 //	raw client  a program that uses the List of permits and the ZSET of holders directly; see docs/guides/raw-clients.md
 //	audit       the consistency checks that a call runs if the last ones are a second old
-//	recovery    the time after the loss of a key in which nothing is granted or renewed; see recovery.lua
 //	admitted    a call that its server allows to do a lot of work; see work.lua
 //	defer       to leave an operation, and all after it, for a later call
 //	stamp       the time of a call in microseconds, made unique; it orders all calls on one master

@@ -25,7 +25,7 @@ export interface Rate {
 
 /** Which limit keeps requests in the queue. It is "none" without waiters. */
 export type WaitReason =
-  "none" | "capacity" | "group_limit" | "group_rate" | "group_budget" | "rate" | "budget" | "pause" | "recovery";
+  "none" | "capacity" | "group_limit" | "group_rate" | "group_budget" | "rate" | "budget" | "pause";
 
 /** The settings of a semaphore. */
 export interface Settings {

@@ -187,42 +187,6 @@ const eventDetails = (page) => column(section(page, "Recent events"), "Details")
 /** With this, no event can come from a sample. */
 const NO_SAMPLES = { historyInterval: "1h" };
 
-browserTest("a key that Redis has lost", async (t, open) => {
-  const server = await startRedisMode(t, { flags: ["--reconcile-grace", "10m"] });
-  await server.create("api", 1);
-  await server.create("db", 10);
-  for (const holder of ["a", "b", "c"]) await server.acquire("db", holder);
-  await server.redis("DEL", "sem:db:holders");
-  await server.enqueue("db", "next");
-
-  const page = await open(server);
-  const why = await openFirst(page, "Recovering");
-  await says(why, /^1 waitingRedis has lost a key.*The recovery ends in (9m|10m)/);
-  await shows(why.getByRole("button"), []);
-  await says(section(page, "Holders"), /The holders are unknown/);
-  await says(page.locator(".stats dd").first(), /^– \/ 10$/);
-
-  // A renewal fails, and makes the server rebuild the list.
-  await assert.rejects(server.post("db", "renew", { holder: "a" }));
-  await says(page.locator(".stats dd").first(), /^3 \/ 10$/);
-  await says(why, /Redis has lost a key/);
-
-  // The advice works.
-  for (const holder of ["a", "b", "c"]) {
-    await button(page, `Release ${holder}`).click();
-    await submit(page, "Release");
-  }
-  await shows(holders(page), ["next"]);
-  await shows(why, []);
-});
-
-browserTest("a recovery without an end, while nobody waits", async (t, open) => {
-  const server = await startRedisMode(t);
-  await server.acquire("db", "a", { capacity: 2, persist: true, lease_ms: null });
-  await server.redis("DEL", "sem:db:holders");
-  await says(await openFirst(await open(server), "Recovering"), /^0 waiting.*until you stop and release all holders/);
-});
-
 browserTest("a permit that a raw client has taken", async (t, open) => {
   const server = await startRedisMode(t, { flags: ["--reconcile-grace", "10m"] });
   await server.create("db", 2);

@@ -42,7 +42,6 @@ type Semaphore struct {
 	semfile.Entry
 	Taken       int64 // permits that are held or in quarantine
 	Paused      bool
-	Recovering  bool // Redis has lost a key, so Taken may be too low
 	FromClients bool // no operator has set the capacity
 
 	hasGroups bool // SEM.GROUPS has rows, which need not be overrides
@@ -54,7 +53,6 @@ func newSemaphore(info client.Info) *Semaphore {
 		FromClients: info.CapacitySource == client.CapacityFromClients,
 		Taken:       info.InUse + info.Quarantined,
 		Paused:      info.Paused > 0,
-		Recovering:  info.Recovery != 0,
 		hasGroups:   info.Groups > 0,
 	}
 }

@@ -29,12 +29,6 @@ export const clientName = ({ label, holder }) => (label && !DEFAULT_LABEL.test(l
 /** Redis does not record when a raw holder, whose token is 0, took its permit. */
 export const hasAge = ({ token }) => Number(token) !== 0;
 
-/** Reports whether a semaphore grants and renews nothing, because Redis has lost one of its keys. */
-export const isRecovering = ({ recovery_ms }) => recovery_ms !== 0;
-
-/** After Redis has lost the key of the holders, they seem to be none until the server has rebuilt it. */
-export const hasLostHolders = (semaphore) => isRecovering(semaphore) && semaphore.holders === 0;
-
 /** Returns the wait reason that a group's own pause, budget or rate would give a new request, or undefined. */
 export function lockout({ paused_ms, next_start_ms, budget, budget_available }) {
   if (paused_ms > 0) return "pause";
@@ -69,24 +63,15 @@ export function groupReason(semaphore, group) {
 }
 
 /**
- * Returns the causes of waiting in an overview, the one with the most waiters first. A recovery, a pause or a lockout
- * counts even without waiters. A cause is { key, waiters, title, facts, advice, remedies }. facts are sentences, and falsy
- * ones do not apply. A remedy is one of { edit: setting, group }, { resume: true, group }, { release: holder } and
- * { cancel: waiter }.
+ * Returns the causes of waiting in an overview, the one with the most waiters first. A pause or a lockout counts even
+ * without waiters. A cause is { key, waiters, title, facts, advice, remedies }. facts are sentences, and falsy ones do not
+ * apply. A remedy is one of { edit: setting, group }, { resume: true, group }, { release: holder } and { cancel: waiter }.
  */
 export function causes({ semaphore, holders = [], waiters = [], groups = [] }, mode) {
   // Cluster mode lists the oldest holders first. Redis mode lists those of a large semaphore in no order.
   const dated = holders.filter(hasAge);
   const hasOldest = mode !== "redis" || dated.length >= semaphore.holders;
   const listings = { semaphore, holders: dated, waiters, groups, hasOldest };
-
-  // The server names a wait reason only if there are waiters.
-  if (isRecovering(semaphore)) {
-    const recovery = { key: "recovery", waiters: semaphore.waiters, ...explainRecovery(semaphore) };
-    return semaphore.paused_ms > 0
-      ? [recovery, { key: "pause", waiters: 0, ...explain("pause", listings) }]
-      : [recovery];
-  }
 
   const found = [];
   const shared = new Map(); // from a reason to the number of waiters that the semaphore holds back for it
@@ -141,19 +126,6 @@ function explain(reason, listings, group) {
 
   // The reason is that of a group which the overview does not list, or which the user may not see.
   return { title: t.waitStatus[reason] ?? reason, facts: [], advice: t.advice.unlistedGroup, remedies: [] };
-}
-
-function explainRecovery(semaphore) {
-  const { recovery_ms } = semaphore;
-  return {
-    title: t.cause.recovery,
-    facts: [
-      recovery_ms > 0 ? t.cause.recoveryEnds(formatDuration(recovery_ms)) : t.cause.recoveryHasNoEnd,
-      hasLostHolders(semaphore) && t.lostHolders,
-    ],
-    advice: t.advice.recovery,
-    remedies: [],
-  };
 }
 
 function explainGroupLimit({ semaphore, holders, waiters }, group) {

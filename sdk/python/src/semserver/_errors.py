@@ -9,8 +9,8 @@ class NoPermitError(SemserverError):
     """The wait timed out, or an operator canceled it.
 
     Attributes:
-        wait_reason: The limit that was in the way: capacity, group_limit, group_rate, group_budget, rate, budget,
-            pause or recovery. It is "none" if the server has named none, as for a full queue.
+        wait_reason: The limit that was in the way: capacity, group_limit, group_rate, group_budget, rate, budget
+            or pause. It is "none" if the server has named none, as for a full queue.
         retry_after: The seconds for which a pause, a rate or a budget allows no grant, or None if there is none.
     """
 

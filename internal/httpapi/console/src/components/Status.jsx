@@ -1,10 +1,9 @@
 import { t } from "../i18n.js";
-import { isRecovering, lockout } from "../reasons.js";
+import { lockout } from "../reasons.js";
 import { Badge } from "./basics.jsx";
 
 /** Says whether a semaphore grants permits now, and if not, why. It is never green while a request waits. */
 export function Status({ semaphore: s, groups = [] }) {
-  if (isRecovering(s)) return <Badge tone="danger">{t.recovering}</Badge>;
   if (s.paused_ms > 0) return <Badge tone="danger">{t.paused}</Badge>;
   if (s.waiters > 0) return <Badge tone="warning">{waitStatus(s)}</Badge>;
   if (s.available === 0) return <Badge tone="info">{fullStatus(s)}</Badge>;

@@ -93,7 +93,6 @@ export default {
   capacitySource: { operator: "capacity set by an operator", clients: "capacity set by the clients" },
   overCapacity: "Over capacity",
   paused: "Paused",
-  recovering: "Recovering",
   throttled: "Throttled",
   waitStatus: {
     group_limit: "Group at its limit",
@@ -117,9 +116,6 @@ export default {
     excess: (n, name, permits) =>
       `The capacity was lowered. ${quote(name)} is next and needs ${count(permits, "permit")}, so ${count(n, "permit")} must be released first.`,
     overCapacity: (n) => `The capacity was lowered, and ${permitsAre(n)} held beyond it.`,
-    recovery: "Redis has lost a key of this semaphore, so nothing is granted or renewed.",
-    recoveryEnds: (time) => `The recovery ends in ${time}, when the last lease from before the loss has ended.`,
-    recoveryHasNoEnd: "The recovery lasts until you stop and release all holders.",
     quarantined: (n, time) => `${permitsAre(n)} in quarantine, which lasts ${time} after a lease expires.`,
     missing: (n) => `${permitsAre(n)} missing: taken straight from Redis, but without a holder.`,
     largeRequest: (name, permits, free) =>
@@ -153,8 +149,6 @@ export default {
     quarantine: "The permits return by themselves. The events below show whose leases have expired.",
     missing:
       "If a raw client has crashed with them, the server restores them by itself, by default in about 70 seconds.",
-    recovery:
-      "To end it now, stop the process of each holder, and then release its permits. A higher capacity does not help.",
     largeRequest: "Wait for holders to finish, cancel that request, or raise the capacity.",
     groupLimit: "Raise the group’s limit if it should have more. Otherwise its requests wait for its own holders.",
     pause: "Clients can pause too, often because a provider has asked them to. Resume only if the cause is gone.",
@@ -223,7 +217,6 @@ export default {
   held: "Held for",
   expiresIn: "Expires in",
   never: "Never",
-  lostHolders: "The holders are unknown until the server has rebuilt their list.",
   noHolders: "No permits are held.",
   queue: "Queue",
   position: "Position",

@@ -89,7 +89,6 @@ export default {
   capacitySource: { operator: "容量由运维人员设定", clients: "容量由客户端设定" },
   overCapacity: "超出容量",
   paused: "已暂停",
-  recovering: "恢复中",
   throttled: "限流中",
   waitStatus: {
     group_limit: "分组已达上限",
@@ -113,9 +112,6 @@ export default {
     excess: (n, name, permits) =>
       `容量已被调低。排在最前的${quote(name)}需要 ${number(permits)} 个许可，因此需先释放 ${number(n)} 个。`,
     overCapacity: (n) => `容量已被调低，已占用的许可超出容量 ${number(n)} 个。`,
-    recovery: "Redis 丢失了该信号量的一个键，因此暂不发放许可，也不续租。",
-    recoveryEnds: (time) => `恢复将在 ${time}后结束，届时丢失前的租约都已到期。`,
-    recoveryHasNoEnd: "恢复将一直持续，直到你停止所有持有者并释放其许可。",
     quarantined: (n, time) => `有 ${number(n)} 个许可处于隔离期，隔离在租约过期后持续 ${time}。`,
     missing: (n) => `有 ${number(n)} 个许可缺失：它们被直接从 Redis 取走，但没有持有者。`,
     largeRequest: (name, permits, free) =>
@@ -146,7 +142,6 @@ export default {
     stuck: "如果它确实卡住了，请停止其进程并释放许可。设置最长持有时间可以自动收回这类许可。",
     quarantine: "这些许可会自动恢复。下方的事件列出了过期的租约。",
     missing: "如果是直连 Redis 的客户端取走许可后崩溃，服务器会自动补回，默认约需 70 秒。",
-    recovery: "如需立即结束恢复，请先停止每个持有者的进程，再释放其许可。调高容量没有作用。",
     largeRequest: "可以等待持有者完成、取消该请求，或调高容量。",
     groupLimit: "如果该分组应得到更多许可，请调高它的上限；否则它的请求要等本组的持有者完成。",
     pause: "客户端也可以发起暂停，通常是应服务提供方的要求。请确认原因已消除后再恢复。",
@@ -214,7 +209,6 @@ export default {
   held: "已持有",
   expiresIn: "剩余租期",
   never: "永不过期",
-  lostHolders: "在服务器重建持有者列表之前，持有者未知。",
   noHolders: "当前没有持有者。",
   queue: "等待队列",
   position: "位次",

@@ -3,7 +3,7 @@ import { Card, Clock, Empty, Heading, Polled, Stat } from "../components/basics.
 import { Status } from "../components/Status.jsx";
 import { usePoll } from "../hooks.js";
 import { formatMeasured, formatNumber, NONE, t } from "../i18n.js";
-import { averageHold, hasLostHolders, isRecovering } from "../reasons.js";
+import { averageHold } from "../reasons.js";
 import { bucketText, semaphoreSettings, toForm } from "../settings.js";
 import * as actions from "./actions.jsx";
 import { Causes } from "./Causes.jsx";
@@ -86,7 +86,7 @@ function Overview({ overview, stale, history, session, open }) {
         </div>
       </Heading>
       <Causes overview={overview} history={history.data} mode={mode} button={button} />
-      <Stats {...semaphore} knowsInUse={!hasLostHolders(semaphore)} time={time} />
+      <Stats {...semaphore} time={time} />
       <Clients {...overview} listGroups={grouped} may={may} button={button} />
       <Charts history={history} name={semaphore.name} session={session} interrupted={stale} />
       <div class="split">
@@ -97,12 +97,12 @@ function Overview({ overview, stale, history, session, open }) {
   );
 }
 
-function Stats({ knowsInUse, in_use, capacity, capacity_source, available, waiters, oldest_wait_ms, time }) {
+function Stats({ in_use, capacity, capacity_source, available, waiters, oldest_wait_ms, time }) {
   const tone = waiters > 0 && "warning";
   return (
     <dl class="card stats">
       <Stat label={`${t.inUse} (${t.capacitySource[capacity_source] ?? capacity_source})`}>
-        {knowsInUse ? formatNumber(in_use) : NONE} <span class="muted">/ {formatNumber(capacity)}</span>
+        {formatNumber(in_use)} <span class="muted">/ {formatNumber(capacity)}</span>
       </Stat>
       <Stat label={t.available}>{formatNumber(available)}</Stat>
       <Stat label={t.waiters} tone={tone}>
@@ -134,7 +134,7 @@ function Details({ semaphore, mode }) {
       <dl class="facts">
         {semaphore.budget > 0 && entry(t.budgetAvailable, formatNumber(semaphore.budget_available))}
         {semaphore.quarantined > 0 && entry(t.quarantined, formatNumber(semaphore.quarantined))}
-        {semaphore.missing > 0 && !isRecovering(semaphore) && entry(t.missing, formatNumber(semaphore.missing))}
+        {semaphore.missing > 0 && entry(t.missing, formatNumber(semaphore.missing))}
         {entry(t.grants, formatNumber(semaphore.grants_immediate + semaphore.grants_waited))}
         {hold !== undefined && entry(t.averageHold, formatMeasured(hold))}
         {entry(t.refused, formatNumber(semaphore.refused))}

@@ -4,7 +4,6 @@ import { Status } from "../components/Status.jsx";
 import { largest, Table } from "../components/Table.jsx";
 import { POLL_INTERVAL_MS, usePoll, useRemembered } from "../hooks.js";
 import { formatDuration, formatNumber, language, NONE, t } from "../i18n.js";
-import { hasLostHolders, isRecovering } from "../reasons.js";
 import { contains } from "../search.js";
 import * as actions from "./actions.jsx";
 
@@ -15,10 +14,10 @@ const byName = (a, b) => collator.compare(a.name, b.name);
  * The longest wait comes first, then a pause. Waits count in whole seconds, so that the short ones of a healthy
  * semaphore do not shuffle the rows. The age is -1 if the queue is too long to tell, which is the most urgent.
  */
-function urgency({ waiters, oldest_wait_ms, paused_ms, recovery_ms }) {
+function urgency({ waiters, oldest_wait_ms, paused_ms }) {
   if (oldest_wait_ms < 0) return Number.MAX_SAFE_INTEGER;
   if (waiters > 0) return 2 + Math.floor(oldest_wait_ms / 1000);
-  return paused_ms > 0 || isRecovering({ recovery_ms }) ? 1 : 0;
+  return paused_ms > 0 ? 1 : 0;
 }
 
 const COLUMNS = [
@@ -37,7 +36,7 @@ const COLUMNS = [
   {
     label: t.usage,
     kind: "bar",
-    cell: (s) => (hasLostHolders(s) ? NONE : <Usage used={s.in_use} capacity={s.capacity} />),
+    cell: (s) => <Usage used={s.in_use} capacity={s.capacity} />,
     compare: largest((s) => s.in_use / Math.max(1, s.capacity)),
   },
   { label: t.waiters, kind: "number", cell: (s) => formatNumber(s.waiters), compare: largest((s) => s.waiters) },

@@ -4,7 +4,7 @@ import { Badge, Card, Clock, Empty, Name, Polled, Search, Usage } from "../compo
 import { largest, Table } from "../components/Table.jsx";
 import { usePoll, useRemembered, useSettled } from "../hooks.js";
 import { formatDuration, formatNumber, NONE, t } from "../i18n.js";
-import { clientName, groupName, groupReason, hasAge, hasLostHolders, lockout, looksStuck } from "../reasons.js";
+import { clientName, groupName, groupReason, hasAge, lockout, looksStuck } from "../reasons.js";
 import { contains } from "../search.js";
 import { bucketWithBurst, durationText } from "../settings.js";
 import * as actions from "./actions.jsx";
@@ -129,7 +129,7 @@ function Holders({ semaphore, holders, incomplete, time, grouped, costed, may, b
   return (
     <Listing
       title={t.holders}
-      empty={hasLostHolders(semaphore) ? t.lostHolders : t.noHolders}
+      empty={t.noHolders}
       columns={columns}
       rows={holders}
       sortedBy={t.held}

@@ -32,8 +32,8 @@ public class NoPermitException extends SemserverException {
     }
 
     /**
-     * Returns the limit that was in the way: capacity, group_limit, group_rate, group_budget, rate, budget, pause or
-     * recovery. It is "none" if the server has named none, as for a full queue.
+     * Returns the limit that was in the way: capacity, group_limit, group_rate, group_budget, rate, budget or pause.
+     * It is "none" if the server has named none, as for a full queue.
      */
     public String waitReason() {
         return waitReason;

@@ -20,8 +20,8 @@ import java.util.Optional;
  * @param nextExpiry the time until the next lease expires, if there is one
  * @param nextStart the time until the pause, the rate and the budget allow the next grant, or zero
  * @param paused the time until the pause ends, or zero
- * @param waitReason why the waiters wait: capacity, group_limit, group_rate, group_budget, rate, budget, pause or
- *     recovery; "none" without waiters
+ * @param waitReason why the waiters wait: capacity, group_limit, group_rate, group_budget, rate, budget or pause;
+ *     "none" without waiters
  * @param budgetAvailable the tokens in the budget; negative in debt, and 0 without a budget
  * @param settings its settings
  * @param counters what has happened since it was created
