@@ -1,11 +1,13 @@
 package conn
 
 import (
+	"errors"
 	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/tidwall/redcon"
 )
@@ -57,29 +59,110 @@ func TestSentinelWithoutMajorityStillNamesItsPeers(t *testing.T) {
 	}
 }
 
+func TestFailedConfirmationNeedsMostSentinels(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name          string
+		peers         [2]string // the masters that they name; "" if the Client gets no answer
+		atOnce, later string    // the outcomes of a check before and after demotionTime
+	}{
+		{"most agree", [2]string{"old", "new"}, "ok", "ok"},
+		{"one peer is silent", [2]string{"old", ""}, "ok", "ok"},
+		{"both peers are silent", [2]string{"", ""}, "unavailable", "ok"},
+		{"tie", [2]string{"new", ""}, "unavailable", "unavailable"},
+		{"most dissent", [2]string{"new", "new"}, "unavailable", "unavailable"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			s, isCutOff := startConfirmingSentinel(t, test.peers)
+			check := func() error { return s.checkMaster("old:6379", 0, 0) }
+			must(t, s.checkMaster("old:6379", 1, 1))
+			must(t, check())
+
+			// The time before the failure must not count towards the limit.
+			s.startedAt = time.Now().Add(-time.Hour)
+			isCutOff.Store(true)
+			wantOutcome(t, check(), "unavailable", "no Sentinel confirms it")
+			isCutOff.Store(false)
+			wantOutcome(t, check(), test.atOnce, "only 1 of 3 Sentinel addresses name it")
+
+			s.startedAt = time.Now().Add(-2 * replicaGrace)
+			wantOutcome(t, check(), test.atOnce, "only 1 of 3 Sentinel addresses name it")
+			s.startedAt = time.Now().Add(-demotionTime)
+			wantOutcome(t, check(), test.later, "only 1 of 3 Sentinel addresses name it")
+		})
+	}
+}
+
+// startConfirmingSentinel imitates a Sentinel that names the master "old" whatever its peers name, as Valkey's can. It
+// reaches them unless isCutOff is set. The peers never confirm a master themselves.
+func startConfirmingSentinel(t *testing.T, peerMasters [2]string) (s *sentinels, isCutOff *atomic.Bool) {
+	t.Helper()
+	var peers []string
+	for _, master := range peerMasters {
+		peers = append(peers, startFakeSentinel(t, func(subcommand string) any {
+			if subcommand == "sentinels" || master == "" {
+				return errors.New("no answer")
+			}
+			return []string{master, "6379"}
+		}))
+	}
+
+	isCutOff = new(atomic.Bool)
+	addr := startFakeSentinel(t, func(subcommand string) any {
+		if subcommand != "sentinels" {
+			return []string{"old", "6379"}
+		}
+		age := "0"
+		if isCutOff.Load() {
+			age = "5000"
+		}
+		return []map[string]string{describePeer(peers[0], age), describePeer(peers[1], age)}
+	})
+
+	client := &Client{ctx: t.Context(), opts: options(t, sentinelURL(addr)), sockets: map[*socket]bool{}}
+	t.Cleanup(client.wg.Wait)
+
+	s = &sentinels{client: client, hook: &sentinelHook{}, addrs: []string{addr}}
+	s.hook.masterAddr.Store("old:6379")
+	return s, isCutOff
+}
+
+// describePeer returns an element of SENTINEL SENTINELS for a peer that has been silent for ageMillis.
+func describePeer(addr, ageMillis string) map[string]string {
+	host, port, _ := strings.Cut(addr, ":")
+	return map[string]string{"ip": host, "port": port, "last-ok-ping-reply": ageMillis, "last-hello-message": ageMillis}
+}
+
 // startRejoiningSentinel imitates a Sentinel at the end of a partition. Just after its first reply to SENTINEL, it gets a
 // hello message from its peer, and so learns of the new master. A real Sentinel cannot be timed like that.
 func startRejoiningSentinel(t *testing.T) (addr string) {
 	t.Helper()
+	var replied atomic.Bool
+	return startFakeSentinel(t, func(subcommand string) any {
+		master, helloAge := "old", "60000"
+		if replied.Swap(true) {
+			master, helloAge = "new", "0"
+		}
+		if subcommand == "sentinels" {
+			return []map[string]string{{"ip": "127.0.0.1", "port": "1", "last-ok-ping-reply": "0", "last-hello-message": helloAge}}
+		}
+		return []string{master, "6379"}
+	})
+}
+
+// startFakeSentinel answers SENTINEL with the result of reply, which gets the subcommand in lower case.
+func startFakeSentinel(t *testing.T, reply func(subcommand string) any) (addr string) {
+	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 
-	var replied atomic.Bool
 	handle := func(conn redcon.Conn, cmd redcon.Command) {
-		master, helloAge := "old", "60000"
-		if replied.Load() {
-			master, helloAge = "new", "0"
-		}
-		switch {
-		case !strings.EqualFold(string(cmd.Args[0]), "sentinel"):
+		if !strings.EqualFold(string(cmd.Args[0]), "sentinel") {
 			conn.WriteError("ERR unknown command")
 			return
-		case strings.EqualFold(string(cmd.Args[1]), "sentinels"):
-			conn.WriteAny([]map[string]string{{"ip": "127.0.0.1", "port": "1", "last-ok-ping-reply": "0", "last-hello-message": helloAge}})
-		default:
-			conn.WriteAny([]string{master, "6379"})
 		}
-		replied.Store(true)
+		conn.WriteAny(reply(strings.ToLower(string(cmd.Args[1]))))
 	}
 
 	done := make(chan error)
