@@ -94,6 +94,23 @@ func TestFailedConfirmationNeedsMostSentinels(t *testing.T) {
 	}
 }
 
+// A Client that was frozen during a partition learns of it only in the grace for the promoted replica.
+func TestDissentDuringGraceNeedsMostSentinels(t *testing.T) {
+	t.Parallel()
+	s, _ := startConfirmingSentinel(t, [2]string{"new", "new"})
+	must(t, s.checkMaster("old:6379", 1, 1))
+
+	if !s.anyNamesOtherMaster() {
+		t.Fatal("no Sentinel names another master")
+	}
+	must(t, s.checkMaster("old:6379", 0, 1))
+	wantOutcome(t, s.checkMaster("old:6379", 0, 0), "unavailable", "only 1 of 3 Sentinel addresses name it")
+
+	// The replica returns, so it has not been promoted.
+	must(t, s.checkMaster("old:6379", 1, 1))
+	wantOutcome(t, s.checkMaster("old:6379", 0, 0), "ok", "")
+}
+
 // startConfirmingSentinel imitates a Sentinel that names the master "old" whatever its peers name, as Valkey's can. It
 // reaches them unless isCutOff is set. The peers never confirm a master themselves.
 func startConfirmingSentinel(t *testing.T, peerMasters [2]string) (s *sentinels, isCutOff *atomic.Bool) {
