@@ -2,6 +2,7 @@ package faults
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -261,6 +262,23 @@ func TestRedisModeRebootedSentinelLeadsToNoSecondGrant(t *testing.T) {
 	if got := retry(c, acquire...); got != nil {
 		t.Errorf("second acquire of the held lock, once the network is up: got %v, want no grant", got)
 	}
+}
+
+// A Sentinel that is gone for good still counts for the majority, until the others are reset.
+func TestRedisModeWarnsOfDeadSentinel(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := redisd.RunSentinels(t)
+	s.KeepMaster(t)
+	server := testserver.StartRedisMode(t, s.URL())
+
+	dead := s.Watchers[2]
+	dead.Kill()
+	for _, sentinel := range s.Watchers[:2] {
+		server.AwaitLog(fmt.Sprintf(`"sentinel":%q,"peers":%q`, sentinel.Addr, dead.Addr))
+	}
+	server.AwaitLog("SENTINEL RESET " + redisd.Master)
+	awaitReady(server.Dial())
 }
 
 // awaitHealthCheck waits until the only server of r has begun and finished a health check. That server must be idle,

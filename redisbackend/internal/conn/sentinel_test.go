@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"github.com/semserver/semserver/internal/testing/redisd"
+	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
 func TestIsReached(t *testing.T) {
@@ -109,6 +112,27 @@ func TestDissentDuringGraceNeedsMostSentinels(t *testing.T) {
 	// The replica returns, so it has not been promoted.
 	must(t, s.checkMaster("old:6379", 1, 1))
 	wantOutcome(t, s.checkMaster("old:6379", 0, 0), "ok", "")
+}
+
+func TestDeadPeerIsLoggedOncePerSilence(t *testing.T) {
+	t.Parallel()
+	var age atomic.Value
+	addr := startFakeSentinel(t, func(string) any {
+		return []map[string]string{describePeer("127.0.0.1:1", age.Load().(string))}
+	})
+	var log testutil.LogBuffer
+	s := &sentinels{client: open(t, redisd.Run(t).URL(), logTo(&log))}
+
+	for i, step := range []struct {
+		ageMillis string
+		want      int
+	}{{"5000", 0}, {"11000", 1}, {"21000", 1}, {"0", 1}, {"11000", 2}} {
+		age.Store(step.ageMillis)
+		s.warnAboutDeadPeers(addr)
+		if got := strings.Count(log.String(), "peers=127.0.0.1:1"); got != step.want {
+			t.Errorf("step %d, after a silence of %s ms: got %d warnings in total, want %d", i, step.ageMillis, got, step.want)
+		}
+	}
 }
 
 // startConfirmingSentinel imitates a Sentinel that names the master "old" whatever its peers name, as Valkey's can. It
