@@ -7,6 +7,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/internal/forward"
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/commitdelay"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -33,7 +34,7 @@ type Batcher struct {
 	mu      sync.Mutex
 	queue   callQueue
 	session clientSession
-	delay   commitDelay
+	delay   commitdelay.Delay
 	leader  leaderLoad // zero on a follower
 	closed  bool
 }
@@ -166,7 +167,7 @@ func (b *Batcher) take(urgent bool) (next Outgoing, due bool) {
 		}
 	}
 
-	b.delay.sent(b.pendingSenders(), now)
+	b.delay.Sent(b.pendingSenders(), now)
 	if b.queue.requests == 0 {
 		return Outgoing{}, true // the leader's entry is urgent, or has only forwarded requests
 	}
@@ -196,7 +197,7 @@ func (b *Batcher) inFlight() int { return max(b.leader.entries, b.session.sent) 
 // pendingRequests returns the number of requests that wait for the next entry.
 func (b *Batcher) pendingRequests() int { return b.queue.requests + b.leader.forwarded.Requests }
 
-// pendingSenders returns the number of senders that wait for the next entry; see commitDelay.
+// pendingSenders returns the number of senders that wait for the next entry; see commitdelay.Delay.
 func (b *Batcher) pendingSenders() int { return len(b.queue.clients) + b.leader.forwarded.Batches }
 
 // hasRoom reports whether what is in flight allows a new batch.
@@ -213,14 +214,14 @@ func (b *Batcher) remainingDelay(now time.Duration) time.Duration {
 	if b.inFlight() > 0 || b.pendingRequests() >= fullBatch {
 		return 0
 	}
-	return b.delay.remaining(b.pendingSenders(), now)
+	return b.delay.Remaining(b.pendingSenders(), now)
 }
 
 // startDelay starts the commit delay after replies have arrived. senders is the number of those that were answered.
 // A full batch needs no delay, because it already spreads the cost of its entry.
 func (b *Batcher) startDelay(replies, senders int) {
 	if senders > 0 && replies < fullBatch {
-		b.delay.answered(senders, b.pendingSenders(), b.now())
+		b.delay.Answered(senders, b.pendingSenders(), b.now())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/internal/forward"
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/commitdelay"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -25,7 +26,11 @@ func newTestBatcher(t *testing.T, calls ...*Call) *testBatcher {
 	t.Helper()
 	b := &testBatcher{}
 	b.Batcher = New(7, semaphore.DefaultLimits(), func() time.Duration { return b.time })
-	b.delay.commitTime = maxCommitDelay // as on a slow disk
+	// The delay learns that commits take long, as on a slow disk.
+	for range 32 {
+		b.delay.Sent(0, 0)
+		b.delay.Answered(0, 0, commitdelay.Max)
+	}
 	b.Attach(testTerm)
 	for _, c := range calls {
 		b.add(c)
@@ -334,8 +339,8 @@ func TestCommitDelayCountsForwardedBatches(t *testing.T) {
 	results := []fsm.BatchResult{{Process: 1}, {Process: 2}, {Process: 3}, {Process: 4}}
 	b.TakeEntry(testTerm, all, false)
 	b.EntryApplied(testTerm, results)
-	if own, ok := b.TakeEntry(testTerm, forward.Backlog{Batches: 2, Requests: 16}, false); ok || own.Delay != maxCommitDelay {
-		t.Errorf("with 2 of 4 followers: got a delay of %v, want %v", own.Delay, maxCommitDelay)
+	if own, ok := b.TakeEntry(testTerm, forward.Backlog{Batches: 2, Requests: 16}, false); ok || own.Delay != commitdelay.Max {
+		t.Errorf("with 2 of 4 followers: got a delay of %v, want %v", own.Delay, commitdelay.Max)
 	}
 	if _, ok := b.TakeEntry(testTerm, all, false); !ok {
 		t.Error("with all followers: got a delay, want an entry")

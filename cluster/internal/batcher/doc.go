@@ -12,7 +12,7 @@
 // they get a batch:
 //
 //   - Batches that have to be resent leave at once.
-//   - If nothing is in flight, a new batch leaves after the commit delay (commitdelay.go).
+//   - If nothing is in flight, a new batch leaves after the commit delay (package commitdelay).
 //   - If one entry is in flight, a new batch leaves only if it is full.
 //   - If two are in flight, the calls stay in the queue.
 //

@@ -1,4 +1,4 @@
-package batcher
+package commitdelay
 
 import (
 	"math/rand/v2"
@@ -7,29 +7,29 @@ import (
 	"time"
 )
 
-// delayedBy returns a delay that begins after an entry has answered some clients while others have queued.
-func delayedBy(answered, queued int) (d *commitDelay, now time.Duration) {
-	d = &commitDelay{commitTime: maxCommitDelay}
+// delayedBy returns a delay that begins after a batch has answered some clients while others have queued.
+func delayedBy(answered, queued int) (d *Delay, now time.Duration) {
+	d = &Delay{commitTime: Max}
 	now = time.Second
-	d.answered(answered, queued, now)
+	d.Answered(answered, queued, now)
 	return d, now
 }
 
 func TestBatchWaitsForClientsThatWereJustAnswered(t *testing.T) {
 	d, now := delayedBy(8, 8)
 	for queued := range 17 {
-		if got, want := d.remaining(queued, now) > 0, queued < 14; got != want {
+		if got, want := d.Remaining(queued, now) > 0, queued < 14; got != want {
 			t.Errorf("with %d of 16 clients queued, it waits: %t, want %t", queued, got, want)
 		}
 	}
-	if got := d.remaining(8, now+maxCommitDelay); got != 0 {
+	if got := d.Remaining(8, now+Max); got != 0 {
 		t.Errorf("it waits for another %v after the longest delay", got)
 	}
 }
 
 func TestSingleClientDoesNotWait(t *testing.T) {
 	d, now := delayedBy(1, 0)
-	if got := d.remaining(1, now); got != 0 {
+	if got := d.Remaining(1, now); got != 0 {
 		t.Errorf("its request waits for %v", got)
 	}
 }
@@ -39,13 +39,13 @@ func TestUselessDelaysBecomeRare(t *testing.T) {
 	d, now := delayedBy(8, 8)
 	var delayed []int
 	for i := range 1000 {
-		if wait := d.remaining(8, now); wait > 0 {
+		if wait := d.Remaining(8, now); wait > 0 {
 			delayed = append(delayed, i)
 			now += wait
 		}
-		d.sent(8, now)
-		now += maxCommitDelay
-		d.answered(8, 8, now)
+		d.Sent(8, now)
+		now += Max
+		d.Answered(8, 8, now)
 	}
 	if want := []int{0, 2, 5, 10, 19, 36, 69, 134, 263, 392, 521, 650, 779, 908}; !slices.Equal(delayed, want) {
 		t.Errorf("batches %v were delayed, want %v", delayed, want)
@@ -78,13 +78,13 @@ func simulate(l load, commit time.Duration, delayed bool) (latency, batchSize fl
 		return n
 	}
 
-	var d commitDelay
+	var d Delay
 	var latencies []time.Duration
 	batches := 0
 	for len(latencies) < requests {
 		now = max(now, arrivals[0])
-		for delayed && d.remaining(queued(), now) > 0 {
-			wakeUp := now + max(d.remaining(queued(), now), time.Millisecond) // Go's timers are no finer
+		for delayed && d.Remaining(queued(), now) > 0 {
+			wakeUp := now + max(d.Remaining(queued(), now), time.Millisecond) // Go's timers are no finer
 			if next := queued(); next < len(arrivals) {
 				wakeUp = min(wakeUp, arrivals[next])
 			}
@@ -92,14 +92,14 @@ func simulate(l load, commit time.Duration, delayed bool) (latency, batchSize fl
 		}
 
 		size := queued()
-		d.sent(size, now)
+		d.Sent(size, now)
 		batches++
 		now += commit*7/10 + exponential(float64(commit)*3/10)
 		for _, arrival := range arrivals[:size] {
 			latencies = append(latencies, now-arrival)
 		}
 		arrivals = arrivals[size:]
-		d.answered(size, queued(), now)
+		d.Answered(size, queued(), now)
 
 		for range min(size, l.clients) {
 			last = max(last, now) + exponential(float64(betweenClients))
