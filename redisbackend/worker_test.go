@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/internal/commitdelay"
 	"github.com/semserver/semserver/internal/testing/semtest"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
@@ -396,5 +397,82 @@ func TestOnlyAStuckMigrationEndsTheRetries(t *testing.T) {
 		failure.Store(&conn.ErrUnavailable)
 		time.Sleep(tickInterval) // until then, the last refusal stands
 		wantBlocked(env.Hold+tickInterval/2, acquire("during an outage", 0))
+	})
+}
+
+// addReleases adds the releases of that many calls of Do.
+func addReleases(w *worker, senders, releasesEach int) {
+	for range senders {
+		batch := new(sync.WaitGroup)
+		for range releasesEach {
+			release := script.Op{Request: semaphore.Release{Key: "k", Holder: "h"}}
+			w.add(&op{Op: release, batch: batch, leadingUrgent: true}, time.Now())
+		}
+	}
+}
+
+// answerSlowly lets Redis execute all ops of the worker's next call, as on a slow disk.
+func answerSlowly(w *worker) {
+	w.Args(0, new(conn.Watermark))
+	time.Sleep(commitdelay.Max)
+	w.handleReply(&script.Reply{Results: make([]script.Result, len(w.inFlight)), NextCall: -1})
+}
+
+func TestCallWaitsForTheClientsThatWereJustAnswered(t *testing.T) {
+	type load struct{ senders, releasesEach int }
+	for _, tt := range []struct {
+		name           string
+		answered, next load
+		want           time.Duration
+	}{
+		{"a lone client", load{1, 1}, load{1, 1}, 0},
+		{"one pipeline", load{1, 16}, load{1, 1}, 0},
+		{"most clients are back", load{16, 1}, load{14, 1}, 0},
+		{"half of the clients are back", load{16, 1}, load{8, 1}, commitdelay.Max},
+		{"one client is back with a pipeline", load{16, 1}, load{1, 16}, commitdelay.Max},
+		{"the next call is full", load{16, 1}, load{1, fullCall}, 0},
+		{"the last call was full", load{fullCall, 1}, load{1, 1}, 0},
+		{"no client is back", load{16, 1}, load{}, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := timedOutWorker(0)
+			calls := make(chan time.Time, 2)
+			w.env.submit = func(...conn.Call) { calls <- time.Now() }
+			for range 32 {
+				answerSlowly(w) // the delay learns how long a call takes
+			}
+			addReleases(w, tt.answered.senders, tt.answered.releasesEach)
+			answerSlowly(w)
+
+			answeredAt := time.Now()
+			for range tt.next.senders {
+				w.mu.Lock()
+				addReleases(w, 1, tt.next.releasesEach)
+				w.unlockAndSubmit()
+			}
+			w.wake() // as for an event
+
+			if got := (<-calls).Sub(answeredAt); got != tt.want {
+				t.Errorf("%s: the call came after %v, want %v", tt.name, got, tt.want)
+			}
+			time.Sleep(time.Second)
+			if len(calls) > 0 {
+				t.Errorf("%s: a second call was submitted", tt.name)
+			}
+		})
+	}
+}
+
+func TestReleaseIsNotDelayedIfAClientWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := timedOutWorker(0)
+		w.waiters[1] = &op{wait: &wait{queued: true}}
+		addReleases(w, 16, 1)
+		answerSlowly(w)
+
+		addReleases(w, 1, 1)
+		if !w.claimCall() {
+			t.Error("the release waits for other clients")
+		}
 	})
 }
