@@ -88,7 +88,7 @@ type Counters struct {
 	Releases        int64
 	Renewals        int64
 	Expirations     int64 // leases that ended while held
-	Reconciled      int64 // permits restored by SEM.RECONCILE
+	Reconciled      int64 // permits replenished by SEM.RECONCILE
 	CostTotal       int64 // costs of the grants that were under a budget, after settlement
 
 	WaitTotal time.Duration // time spent in the queue, with or without a grant

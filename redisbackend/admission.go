@@ -124,11 +124,11 @@ func (w *worker) acceptAdmission() bool {
 // requestAdmission makes the worker call Redis as soon as it is admitted.
 func (w *worker) requestAdmission() {
 	if w.admission == notAdmitted {
-		w.admission = w.env.admissions.request(w)
+		w.admission = w.pool.admissions.request(w)
 	}
 
 	// A deferred op is the first pending one.
 	if w.stalled && len(w.pending) > 0 && isUrgent(w.pending[0].Request) {
-		w.env.admissions.promote(w)
+		w.pool.admissions.promote(w)
 	}
 }

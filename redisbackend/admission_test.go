@@ -33,12 +33,12 @@ func TestRoundTripCreatesOnlyAFewLargeSemaphores(t *testing.T) {
 	const semaphores = 20
 	r := redis.NewClient(&redis.Options{Addr: redisd.Run(t).Addr, ReadTimeout: -1})
 	defer r.Close()
-	env := timedOutWorker(0).env
-	loadLibrary(t, r, env)
+	p := timedOutWorker(0).pool
+	loadLibrary(t, r, p)
 	var submitted []conn.Call
-	env.submit = func(calls ...conn.Call) { submitted = append(submitted, calls...) }
+	p.submit = func(calls ...conn.Call) { submitted = append(submitted, calls...) }
 	for i := range semaphores {
-		w := newWorker(env, fmt.Sprint(i))
+		w := newWorker(p, fmt.Sprint(i))
 		w.mu.Lock()
 		w.add(internalOp(semaphore.Create{Capacity: script.MaxCapacity / 10}), time.Now())
 		w.unlockAndSubmit()
@@ -50,32 +50,32 @@ func TestRoundTripCreatesOnlyAFewLargeSemaphores(t *testing.T) {
 		submitted = nil
 		roundTrip(t.Context(), r, calls)
 
-		total := r.ZCard(t.Context(), env.caller.Layout.Registries()[0]).Val()
+		total := r.ZCard(t.Context(), p.caller.Layout.Registries()[0]).Val()
 		if got := total - created; got != maxAdmitted {
 			t.Fatalf("a round trip has created %d semaphores, want %d", got, maxAdmitted)
 		}
 		created = total
 	}
-	if created != semaphores || env.admissions.taken != 0 {
-		t.Errorf("got %d semaphores and %d admissions taken, want %d and 0", created, env.admissions.taken, semaphores)
+	if created != semaphores || p.admissions.taken != 0 {
+		t.Errorf("got %d semaphores and %d admissions taken, want %d and 0", created, p.admissions.taken, semaphores)
 	}
 }
 
 func TestFailingWorkerKeepsNoAdmission(t *testing.T) {
 	w := timedOutWorker(0)
-	w.env.submit = func(...conn.Call) {}
+	w.pool.submit = func(...conn.Call) {}
 	for _, failsFirst := range []bool{false, true} {
-		w.env.admissions.taken = maxAdmitted
+		w.pool.admissions.taken = maxAdmitted
 		w.requestAdmission()
 		w.Args(0, new(conn.Watermark))
 		if failsFirst {
 			w.Done(nil, io.EOF)
-			w.env.admissions.release()
+			w.pool.admissions.release()
 		} else {
-			w.env.admissions.release()
+			w.pool.admissions.release()
 			w.Done(nil, io.EOF)
 		}
-		if w.admission != notAdmitted || w.env.admissions.taken != maxAdmitted-1 {
+		if w.admission != notAdmitted || w.pool.admissions.taken != maxAdmitted-1 {
 			t.Errorf("failsFirst=%v: the worker is still admitted", failsFirst)
 		}
 	}
@@ -95,7 +95,7 @@ func TestCallWithLongTextsHasFewerOps(t *testing.T) {
 func TestRenewalPassesADeferredRequest(t *testing.T) {
 	w := timedOutWorker(0)
 	large := &op{Op: script.Op{Request: semaphore.Acquire{Holder: "large", Permits: script.MaxPermits}}}
-	w.env.admissions.taken = maxAdmitted
+	w.pool.admissions.taken = maxAdmitted
 	w.add(large, time.Now())
 	w.Args(0, new(conn.Watermark))
 	w.handleReply(&script.Reply{Unfinished: true, NextCall: -1})
@@ -121,11 +121,11 @@ func deferAll(w *worker) {
 }
 
 func TestLargeRenewalsAndOtherLargeRequestsAlternate(t *testing.T) {
-	env := timedOutWorker(0).env
-	env.admissions.taken = maxAdmitted
+	p := timedOutWorker(0).pool
+	p.admissions.taken = maxAdmitted
 	var inLine []*worker
 	for i := range 5 {
-		w := newWorker(env, fmt.Sprint(i))
+		w := newWorker(p, fmt.Sprint(i))
 		w.add(&op{Op: script.Op{Request: semaphore.Acquire{Permits: script.MaxPermits}}}, time.Now())
 		deferAll(w)
 		inLine = append(inLine, w)
@@ -136,7 +136,7 @@ func TestLargeRenewalsAndOtherLargeRequestsAlternate(t *testing.T) {
 	}
 
 	var got []string
-	for next := env.admissions.nextOrFree(); next != nil; next = env.admissions.nextOrFree() {
+	for next := p.admissions.nextOrFree(); next != nil; next = p.admissions.nextOrFree() {
 		got = append(got, next.name)
 	}
 	if want := []string{"3", "0", "4", "1", "2"}; !slices.Equal(got, want) {
@@ -146,11 +146,11 @@ func TestLargeRenewalsAndOtherLargeRequestsAlternate(t *testing.T) {
 
 func TestAdmissionSurvivesTheRetryForAFullRedis(t *testing.T) {
 	w := timedOutWorker(0)
-	w.env.submit = func(...conn.Call) {}
+	w.pool.submit = func(...conn.Call) {}
 	w.add(&op{Op: script.Op{Request: semaphore.Release{Holder: "large"}}}, time.Now())
 	w.Args(0, new(conn.Watermark))
-	w.env.admissions.taken = maxAdmitted
-	newWorker(w.env, "other").requestAdmission()
+	w.pool.admissions.taken = maxAdmitted
+	newWorker(w.pool, "other").requestAdmission()
 
 	w.Done(nil, &conn.RejectedError{Reply: "OOM command not allowed"})
 	w.Args(0, new(conn.Watermark))
@@ -162,7 +162,7 @@ func TestAdmissionSurvivesTheRetryForAFullRedis(t *testing.T) {
 // The libraries fail open on CLUSTERDOWN, so a greedy client must not be able to cause it.
 func TestRequestThatIsNotAdmittedIsNotAnOutage(t *testing.T) {
 	w := timedOutWorker(0)
-	w.env.submit = func(...conn.Call) {}
+	w.pool.submit = func(...conn.Call) {}
 	var reply semaphore.Reply
 	o := &op{Op: script.Op{Request: semaphore.Create{Capacity: script.MaxCapacity}}, reply: &reply, batch: new(sync.WaitGroup)}
 	o.batch.Add(1)

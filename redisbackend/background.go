@@ -11,15 +11,15 @@ import (
 // This file has what the packages upkeep and rawclients need of the workers.
 
 // Do implements upkeep.Workers and rawclients.Workers.
-func (ws *workers) Do(requests []semaphore.Request, began time.Time) []semaphore.Reply {
+func (p *pool) Do(requests []semaphore.Request, began time.Time) []semaphore.Reply {
 	replies := make([]semaphore.Reply, len(requests))
-	ws.do(requests, replies, began)
+	p.do(requests, replies, began)
 	return replies
 }
 
 // Queue implements upkeep.Workers. It includes the positions of the waiters that have just hung up.
-func (ws *workers) Queue(name string) []*script.Op {
-	entry, ok := ws.byName.Load(name)
+func (p *pool) Queue(name string) []*script.Op {
+	entry, ok := p.byName.Load(name)
 	if !ok {
 		return nil
 	}
@@ -44,30 +44,30 @@ func (ws *workers) Queue(name string) []*script.Op {
 }
 
 // Prepare implements rawclients.Workers.
-func (ws *workers) Prepare(name string, call *script.Call) error {
-	watermark, err := ws.env.watermark(ws.env.caller.Layout.Permits(name))
+func (p *pool) Prepare(name string, call *script.Call) error {
+	watermark, err := p.watermark(p.caller.Layout.Permits(name))
 	if err != nil {
 		return err
 	}
-	call.Number = ws.env.sequence.Add(1)
-	call.TokenFloor = ws.env.tokenFloor.Load()
-	ws.env.keeper.Guard(name, call, 0, watermark)
+	call.Number = p.sequence.Add(1)
+	call.TokenFloor = p.tokenFloor.Load()
+	p.keeper.Guard(name, call, 0, watermark)
 	return nil
 }
 
 // Follow implements rawclients.Workers. If Redis has deferred the call's operation, the worker finishes what was in its way.
-func (ws *workers) Follow(name string, reply *script.Reply) {
-	ws.env.keeper.Report(name, reply)
+func (p *pool) Follow(name string, reply *script.Reply) {
+	p.keeper.Report(name, reply)
 	if reply.Unfinished {
-		w := ws.lock(name)
+		w := p.lock(name)
 		defer w.unlockAndSubmit()
 		w.requestAdmission()
 	}
 }
 
 // EndReserving implements rawclients.Workers.
-func (ws *workers) EndReserving(name string, hasFailed bool) {
-	w := ws.lock(name)
+func (p *pool) EndReserving(name string, hasFailed bool) {
+	w := p.lock(name)
 	defer w.unlockAndSubmit()
 	w.reserving = false
 

@@ -13,7 +13,7 @@ import (
 
 func openForContract(t *testing.T, url string) *Engine {
 	e := open(t, url, func(cfg *Config) { cfg.Limits = semtest.Limits() })
-	e.env.leaveTimeout = testutil.Timeout // or a stall of Redis would end a short wait as UNCERTAIN
+	e.pool.leaveTimeout = testutil.Timeout // or a stall of Redis would end a short wait as UNCERTAIN
 	return e
 }
 

@@ -39,7 +39,7 @@ func TestCloseLetsTheWatermarkExpire(t *testing.T) {
 	r := runNamedRedis(t)
 	e := open(t, r.URL())
 	e.Close()
-	if ttl := r.MustDo(t, "PTTL", "sem::writes:"+e.env.caller.ID).(int64); ttl < 0 {
+	if ttl := r.MustDo(t, "PTTL", "sem::writes:"+e.pool.caller.ID).(int64); ttl < 0 {
 		t.Errorf("got PTTL %d, want an expiry", ttl)
 	}
 }
@@ -115,7 +115,7 @@ func TestMinTokenDoesNotRaiseTheTokensOfOtherSemaphores(t *testing.T) {
 	if got >= semaphore.MaxMinToken {
 		t.Errorf("another semaphore got token %d, want one that follows the clock", got)
 	}
-	if floor := e.env.tokenFloor.Load(); floor != got {
+	if floor := e.pool.tokenFloor.Load(); floor != got {
 		t.Errorf("the floor is %d, want the last ordinary token %d", floor, got)
 	}
 }
@@ -123,7 +123,7 @@ func TestMinTokenDoesNotRaiseTheTokensOfOtherSemaphores(t *testing.T) {
 func TestTokensIncreaseAfterRedisHasLostItsDataAndItsClockHasGoneBack(t *testing.T) {
 	e := open(t, runNamedRedis(t).URL())
 	seen := time.Now().Add(time.Hour).UnixMicro()
-	e.env.raiseTokenFloor(seen) // as a grant does
+	e.pool.tokenFloor.raise(seen) // as a grant does
 	if got := one(e, acquire("x", 0)).Value.(*semaphore.Grant).Token; got <= seen {
 		t.Errorf("got token %d, want one above %d", got, seen)
 	}

@@ -12,8 +12,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// unconnectedEnv returns the state for workers whose calls the test sends itself.
-func unconnectedEnv(cfg Config) *env {
+// unconnectedPool returns a pool whose calls the test sends itself.
+func unconnectedPool(cfg Config) *pool {
 	cfg.Redis.Target = conn.Target{Addrs: []string{"unused"}}
 	e, err := newEngine(cfg)
 	if err != nil {
@@ -21,7 +21,7 @@ func unconnectedEnv(cfg Config) *env {
 	}
 	e.halt()
 	e.client.Close()
-	return e.env
+	return e.pool
 }
 
 // open returns an engine that is closed at the end of the test. It is patient with Redis, which can stall on a busy
@@ -43,7 +43,7 @@ func open(t testing.TB, url string, configure ...func(*Config)) *Engine {
 		t.Fatal(err)
 	}
 	e.keeper.AwaitReady(t.Context())
-	e.env.maxBlocking = testutil.Timeout
+	e.pool.maxBlocking = testutil.Timeout
 	t.Cleanup(func() { e.Close() })
 	return e
 }

@@ -15,7 +15,7 @@ import (
 // Metrics holds the Prometheus metrics of one server. They do not include other servers on the same Redis. The help
 // texts in NewMetrics describe the fields.
 type Metrics struct {
-	factory promauto.Factory // registers the metrics that need the engine; see registerGauges
+	factory promauto.Factory // registers the metrics that need the engine; see registerEngine
 
 	callSeconds  prometheus.Histogram
 	callRequests prometheus.Histogram
@@ -81,47 +81,28 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 }
 
-// registerGauges registers the metrics that are read from the engine at scrape time.
-func (m *Metrics) registerGauges(waiters func() int64, ready func() error) {
-	gauge := func(name, help string, read func() float64) {
-		m.factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read)
+// registerEngine registers the metrics that are read from the engine at scrape time.
+func (m *Metrics) registerEngine(e *Engine) {
+	gauge := func(name, help string, read func() int64) {
+		m.factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(read()) })
 	}
-	gauge("semserver_waiters", "Requests waiting at this server.", func() float64 {
-		return float64(waiters())
-	})
-	gauge("semserver_ready", "1 while Redis is usable, and the server has read all semaphores.", func() float64 {
-		if ready() != nil {
+	gauge("semserver_waiters", "Requests waiting at this server.", e.pool.waiters.Load)
+	gauge("semserver_memory_used_bytes", "Size of the state, as it counts toward --max-memory.", e.UsedMemory)
+	gauge("semserver_memory_max_bytes", "This server's --max-memory, or 0 for no limit.", func() int64 { return e.pool.Limits.MaxMemory })
+	gauge("semserver_redis_awaited_replicas",
+		"Redis replicas that must confirm a request, for the master with the fewest. 0 while Redis is not usable.",
+		func() int64 { return int64(e.client.AwaitedReplicas()) })
+	gauge("semserver_ready", "1 while Redis is usable, and the server has read all semaphores.", func() int64 {
+		if e.Ready() != nil {
 			return 0
 		}
 		return 1
 	})
-}
 
-// registerMemory registers the gauges for the quota, which have the same names in cluster mode.
-func (m *Metrics) registerMemory(used func() int64, quota int64) {
-	opts := prometheus.GaugeOpts{Name: "semserver_memory_used_bytes", Help: "Size of the state, as it counts toward --max-memory."}
-	m.factory.NewGaugeFunc(opts, func() float64 { return float64(used()) })
-
-	opts = prometheus.GaugeOpts{Name: "semserver_memory_max_bytes", Help: "This server's --max-memory, or 0 for no limit."}
-	m.factory.NewGauge(opts).Set(float64(quota))
-}
-
-// registerLostWrites registers the count of losses that the health checks have detected.
-func (m *Metrics) registerLostWrites(count func() int64) {
-	opts := prometheus.CounterOpts{
+	m.factory.NewCounterFunc(prometheus.CounterOpts{
 		Name: "semserver_redis_write_losses_total",
 		Help: "Times that Redis lost writes that it had acknowledged to this server, as in a crash, a flush or a failover.",
-	}
-	m.factory.NewCounterFunc(opts, func() float64 { return float64(count()) })
-}
-
-// registerAwaitedReplicas registers the number of Redis replicas that must confirm a call.
-func (m *Metrics) registerAwaitedReplicas(count func() int) {
-	opts := prometheus.GaugeOpts{
-		Name: "semserver_redis_awaited_replicas",
-		Help: "Redis replicas that must confirm a request, for the master with the fewest. 0 while Redis is not usable.",
-	}
-	m.factory.NewGaugeFunc(opts, func() float64 { return float64(count()) })
+	}, func() float64 { return float64(e.keeper.LostWrites()) })
 }
 
 func (m *Metrics) countCall(took time.Duration, requests int) {

@@ -40,7 +40,7 @@ func (w *worker) trackMigration(err error) {
 
 	if !w.migration.stuck {
 		w.migration.stuck = true
-		w.env.Logger.Warn("a semaphore is unavailable until Redis has migrated its hash slot; if the migration was "+
+		w.pool.Logger.Warn("a semaphore is unavailable until Redis has migrated its hash slot; if the migration was "+
 			"interrupted, run `redis-cli --cluster fix HOST:PORT`", "semaphore", w.name, "error", err)
 	}
 

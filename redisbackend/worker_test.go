@@ -28,8 +28,8 @@ func timedOutWorker(waiters int) *worker {
 	cfg := DefaultConfig(conn.Target{})
 	cfg.Metrics = NewMetrics(nil)
 	cfg.Logger = slog.Default()
-	env := unconnectedEnv(cfg)
-	w := newWorker(env, "k")
+	p := unconnectedPool(cfg)
+	w := newWorker(p, "k")
 	for i := range waiters {
 		o := &op{Op: script.Op{Request: acquire(fmt.Sprint(i), time.Second)}, batch: new(sync.WaitGroup), sent: true}
 		w.add(o, time.Now().Add(-time.Hour))
@@ -226,7 +226,7 @@ func TestWaitThatIsCanceledInFlightLeavesTheQueue(t *testing.T) {
 // The admission would be lost, and large requests would in the end all get BUSY.
 func TestWorkerThatWaitsForAdmissionIsNotRemoved(t *testing.T) {
 	w := timedOutWorker(0)
-	w.env.admissions.taken = maxAdmitted
+	w.pool.admissions.taken = maxAdmitted
 	deferAll(w)
 	if w.idle() {
 		t.Error("the worker is idle")
@@ -254,7 +254,7 @@ func TestRequestIsSentAgainAfterACallThatDidNothing(t *testing.T) {
 		"full, then down": {full, conn.ErrUnavailable},
 	} {
 		w := timedOutWorker(0)
-		w.env.submit = func(...conn.Call) {}
+		w.pool.submit = func(...conn.Call) {}
 		addRequest(w, acquire("x", 0))
 		deferAll(w)
 		for _, err := range failures {
@@ -276,7 +276,7 @@ func TestWorkerCallsWhenRedisAsksForItAndIsThenIdle(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := timedOutWorker(0)
 			calls := make(chan time.Time, 1)
-			w.env.submit = func(...conn.Call) { calls <- time.Now() }
+			w.pool.submit = func(...conn.Call) { calls <- time.Now() }
 			asked := time.Now()
 			w.mu.Lock()
 			w.handleReply(&script.Reply{NextCall: delay})
@@ -351,19 +351,19 @@ func TestStuckSlotKeepsNoWorkerWithAnAbandonedCall(t *testing.T) {
 func TestOnlyAStuckMigrationEndsTheRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log testutil.LogBuffer
-		env := timedOutWorker(0).env
-		env.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		p := timedOutWorker(0).pool
+		p.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		var sent atomic.Int64
 		var failure atomic.Pointer[error]
-		env.submit = func(calls ...conn.Call) {
+		p.submit = func(calls ...conn.Call) {
 			for _, call := range calls {
 				sent.Add(1)
 				call.Args(0, new(conn.Watermark))
 				call.Done(nil, *failure.Load())
 			}
 		}
-		env.send = func(call conn.Call, _ time.Time) { env.submit(call) }
-		s := &faultyServer{workers: newWorkers(env)}
+		p.send = func(call conn.Call, _ time.Time) { p.submit(call) }
+		s := &faultyServer{pool: p}
 		go s.run(t.Context())
 
 		wantBlocked := func(want time.Duration, request semaphore.Request) semaphore.Reply {
@@ -396,7 +396,7 @@ func TestOnlyAStuckMigrationEndsTheRetries(t *testing.T) {
 
 		failure.Store(&conn.ErrUnavailable)
 		time.Sleep(tickInterval) // until then, the last refusal stands
-		wantBlocked(env.Hold+tickInterval/2, acquire("during an outage", 0))
+		wantBlocked(p.Hold+tickInterval/2, acquire("during an outage", 0))
 	})
 }
 
@@ -437,7 +437,7 @@ func TestCallWaitsForTheClientsThatWereJustAnswered(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := timedOutWorker(0)
 			calls := make(chan time.Time, 2)
-			w.env.submit = func(...conn.Call) { calls <- time.Now() }
+			w.pool.submit = func(...conn.Call) { calls <- time.Now() }
 			for range 32 {
 				answerSlowly(w) // the delay learns how long a call takes
 			}

@@ -219,7 +219,7 @@ type Counters struct {
 	Releases        int64
 	Renewals        int64
 	Expirations     int64         // leases that ended while held
-	Reconciled      int64         // permits restored by Reconcile
+	Reconciled      int64         // permits replenished by Reconcile
 	HeldTotal       time.Duration // time for which the grants that have ended were held
 	CostTotal       int64         // costs of the grants that were under a budget, after settlement; a refund lowers it
 }

@@ -129,7 +129,7 @@ type Check struct {
 	OnlyGroups GroupPatterns
 }
 
-// Reconcile restores permits that were lost, which can happen in Redis mode.
+// Reconcile replenishes permits that were lost, which can happen in Redis mode.
 type Reconcile struct {
 	Key string
 	// Adopt turns permits that clients have created directly in Redis into a semaphore with the given Capacity.

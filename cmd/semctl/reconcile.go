@@ -19,8 +19,8 @@ func newReconcileCommand(a *app) *cobra.Command {
 	var opts reconcileOptions
 	cmd := &cobra.Command{
 		Use:   "reconcile NAME",
-		Short: "Restore missing permits (Redis mode)",
-		Long: `Restore missing permits in Redis mode. A permit goes missing if a program takes
+		Short: "Replace missing permits (Redis mode)",
+		Long: `Replace missing permits in Redis mode. A permit goes missing if a program takes
 it straight from Redis, and crashes before it records itself as a holder.`,
 		Example:           "  semctl reconcile backup",
 		ValidArgsFunction: a.complete(semaphoreNames),

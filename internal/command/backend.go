@@ -65,7 +65,7 @@ func managementCommands() []*Spec {
 		{Name: "sem.reconcile", Usage: "key [CAPACITY n]", Flags: Write, parse: parseReconcile,
 			privileged: &privilegedOption{"CAPACITY", "sem.create"},
 			Summary:    "Puts missing permits back into the pool, in Redis mode. A permit goes missing if a program takes it directly from Redis and then crashes. If such a program created the semaphore, add CAPACITY to let semserver manage it.",
-			Reply:      "The number of restored permits; 0 in cluster mode."},
+			Reply:      "The number of replaced permits; 0 in cluster mode."},
 		{Name: "sem.info", Usage: "key", Flags: Readonly, parse: parseInfo,
 			Summary: "Returns the state, settings and counters of a semaphore.",
 			Reply:   "A [map of fields](#seminfo-fields)."},

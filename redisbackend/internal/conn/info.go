@@ -2,6 +2,7 @@ package conn
 
 import (
 	"fmt"
+	"log/slog"
 	"strconv"
 	"strings"
 )
@@ -65,25 +66,19 @@ func (c *Client) warnAboutSettings(info serverInfo) {
 	// The volatile policies evict only keys with an expiry, and no key of a live semaphore has one.
 	policy := info.get("maxmemory_policy")
 	if strings.HasPrefix(policy, "allkeys-") && info.get("maxmemory") != "0" {
-		c.warnEviction.Do(func() {
-			c.opts.Logger.Warn("a full Redis may evict keys of semaphores, and their permits can then be granted twice; set maxmemory-policy noeviction",
-				"maxmemory_policy", policy)
-		})
+		c.logOnce(slog.LevelWarn, "a full Redis may evict keys of semaphores, and their permits can then be granted twice; set maxmemory-policy noeviction",
+			"maxmemory_policy", policy)
 	}
 
 	// The advice names CONFIG SET, because a Redis that gets the setting only at a restart starts empty.
 	if info.get("aof_enabled") == "0" {
-		c.warnAOF.Do(func() {
-			c.opts.Logger.Info("Redis has no append-only file, so semaphores survive its crash only while a server keeps running; " +
-				"to survive a crash of both, set appendonly yes and appendfsync always, first with CONFIG SET, and then in Redis's configuration")
-		})
+		c.logOnce(slog.LevelInfo, "Redis has no append-only file, so semaphores survive its crash only while a server keeps running; "+
+			"to survive a crash of both, set appendonly yes and appendfsync always, first with CONFIG SET, and then in Redis's configuration")
 	}
 
 	isReplicated := c.opts.Target.Mode == Sentinel || info.get("slave0") != ""
 	requiresReplicas := info.get("min_slaves_good_slaves") != "" // INFO has this field only while the setting is on
 	if isReplicated && !requiresReplicas {
-		c.warnReplicas.Do(func() {
-			c.opts.Logger.Warn("a Redis master that is cut off from its replicas would keep accepting writes; with two or more replicas, set min-replicas-to-write")
-		})
+		c.logOnce(slog.LevelWarn, "a Redis master that is cut off from its replicas would keep accepting writes; with two or more replicas, set min-replicas-to-write")
 	}
 }

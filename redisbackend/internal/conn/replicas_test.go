@@ -30,7 +30,7 @@ func TestWaitTimeoutsLeaveMargins(t *testing.T) {
 		if call+redisTimer > timeout {
 			t.Errorf("timeout %v: a WAIT of %v breaks the connection", timeout, call)
 		}
-		if stall := replicaGrace + check + call + 2*(redisTimer+timing.Retry); stall >= defaultHold {
+		if stall := replicaPatience + check + call + 2*(redisTimer+timing.Retry); stall >= defaultHold {
 			t.Errorf("timeout %v: a failed replica can stall calls for %v, want less than %v", timeout, stall, defaultHold)
 		}
 	}
@@ -44,7 +44,7 @@ func TestCallNeedsEveryAwaitedReplica(t *testing.T) {
 	redisd.Run(t, "--replicaof", host, port)
 	replica := redisd.Run(t, "--replicaof", host, port)
 
-	// Only the test checks this master's health, so the grace cannot end on a slow machine.
+	// Only the test checks this master's health, so the patience cannot end on a slow machine.
 	m := c.newMaster(c.fallback.rdb)
 	checkHealthUntil(t, m, 2)
 	send := func() error {
@@ -58,10 +58,10 @@ func TestCallNeedsEveryAwaitedReplica(t *testing.T) {
 	wantOutcome(t, send(), "unknown", errUnconfirmed.Error())
 }
 
-func TestReplicaGraceAfterSilence(t *testing.T) {
+func TestReplicaPatienceAfterSilence(t *testing.T) {
 	const silence = 6 * time.Second
 
-	// Each case lists the times between checks that no replica confirms. Only the last check must end the grace.
+	// Each case lists the times between checks that no replica confirms. Only the last check must end the patience.
 	for name, gaps := range map[string][]time.Duration{
 		"no silence":             {timing.HealthCheck, timing.HealthCheck, timing.HealthCheck},
 		"begins between checks":  {silence, timing.HealthCheck, timing.HealthCheck},
@@ -89,7 +89,7 @@ func TestReplicaGraceAfterSilence(t *testing.T) {
 	}
 }
 
-func TestMasterAtNewAddressGetsNoMoreGrace(t *testing.T) {
+func TestMasterAtNewAddressGetsNoMorePatience(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hook := &sentinelHook{}
 		m := &master{client: &Client{sentinels: &sentinels{hook: hook}}}
@@ -97,7 +97,7 @@ func TestMasterAtNewAddressGetsNoMoreGrace(t *testing.T) {
 		m.checkReplicas(0, nil)
 		m.awaitedReplicas = 1
 
-		time.Sleep(replicaGrace)
+		time.Sleep(replicaPatience)
 		hook.masterAddr.Store("new:6379")
 
 		if got, _ := m.checkReplicas(0, nil); got != 0 {
@@ -106,7 +106,7 @@ func TestMasterAtNewAddressGetsNoMoreGrace(t *testing.T) {
 	})
 }
 
-func TestReplicaGraceIsDoubledWhileASentinelNamesAnotherMaster(t *testing.T) {
+func TestReplicaPatienceIsDoubledWhileASentinelNamesAnotherMaster(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
 	s.KeepMaster(t) // a busy machine must not cause a failover
@@ -127,37 +127,37 @@ func TestReplicaGraceIsDoubledWhileASentinelNamesAnotherMaster(t *testing.T) {
 	wantOver := func(when string, waited time.Duration, want bool) {
 		t.Helper()
 		m.confirmedAt = time.Now().Add(-waited)
-		if got := m.graceIsOver(); got != want {
-			t.Errorf("%s, after %v: the grace is over: got %v, want %v", when, waited, got, want)
+		if got := m.isOutOfPatience(); got != want {
+			t.Errorf("%s, after %v: the patience is over: got %v, want %v", when, waited, got, want)
 		}
 	}
-	wantOver("all agree", replicaGrace, true)
+	wantOver("all agree", replicaPatience, true)
 
 	dissenter.MustDo(t, "SENTINEL", "REMOVE", redisd.Master)
-	wantOver("one knows no master", replicaGrace, true)
+	wantOver("one knows no master", replicaPatience, true)
 
 	must(t, silent.Pause())
 	known.client = impatient
-	wantOver("one is silent", replicaGrace, true)
+	wantOver("one is silent", replicaPatience, true)
 
 	host, port, _ := strings.Cut(redisd.Run(t).Addr, ":")
 	dissenter.MustDo(t, "SENTINEL", "MONITOR", redisd.Master, host, port, 2)
 	known.client = patient
 	start := time.Now()
-	wantOver("one names another master", replicaGrace, false)
-	wantOver("one names another master", 2*replicaGrace, true)
+	wantOver("one names another master", replicaPatience, false)
+	wantOver("one names another master", 2*replicaPatience, true)
 	if took := time.Since(start); took >= patient.opts.Timeout {
 		t.Errorf("the checks took %v, want them not to wait for the silent Sentinel", took)
 	}
 }
 
 // The master cannot tell a replica that has failed from one that the Cluster has promoted meanwhile.
-func TestSilentClusterMasterKeepsReplicaGrace(t *testing.T) {
+func TestSilentClusterMasterKeepsReplicaPatience(t *testing.T) {
 	t.Parallel()
 	server, m := clusterMasterThatLostItsReplica(t)
 
 	must(t, server.Pause())
-	checkHealthFor(m, replicaGrace)
+	checkHealthFor(m, replicaPatience)
 	must(t, server.Resume())
 
 	testutil.Until(t, "the master is back", m.checkHealth)
@@ -167,13 +167,13 @@ func TestSilentClusterMasterKeepsReplicaGrace(t *testing.T) {
 	checkHealthUntil(t, m, 0)
 }
 
-// A Cluster's master refuses calls after a restart. If the grace began only afterwards, the outage would exceed --hold.
-func TestRefusingClusterMasterUsesUpReplicaGrace(t *testing.T) {
+// A Cluster's master refuses calls after a restart. If the patience began only afterwards, the outage would exceed --hold.
+func TestRefusingClusterMasterUsesUpReplicaPatience(t *testing.T) {
 	t.Parallel()
 	server, m := clusterMasterThatLostItsReplica(t)
 
 	do(t, server, "ACL", "SETUSER", "default", "-fcall")
-	checkHealthFor(m, 2*replicaGrace) // with a margin, because a stall of this machine counts as silence
+	checkHealthFor(m, 2*replicaPatience) // with a margin, because a stall of this machine counts as silence
 	do(t, server, "ACL", "SETUSER", "default", "+fcall")
 
 	testutil.Until(t, "the master is back", m.checkHealth)

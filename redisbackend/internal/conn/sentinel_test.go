@@ -89,7 +89,7 @@ func TestFailedConfirmationNeedsMostSentinels(t *testing.T) {
 			isCutOff.Store(false)
 			wantOutcome(t, check(), test.atOnce, "only 1 of 3 Sentinel addresses name it")
 
-			s.startedAt = time.Now().Add(-2 * replicaGrace)
+			s.startedAt = time.Now().Add(-2 * replicaPatience)
 			wantOutcome(t, check(), test.atOnce, "only 1 of 3 Sentinel addresses name it")
 			s.startedAt = time.Now().Add(-demotionTime)
 			wantOutcome(t, check(), test.later, "only 1 of 3 Sentinel addresses name it")
@@ -97,8 +97,8 @@ func TestFailedConfirmationNeedsMostSentinels(t *testing.T) {
 	}
 }
 
-// A Client that was frozen during a partition learns of it only in the grace for the promoted replica.
-func TestDissentDuringGraceNeedsMostSentinels(t *testing.T) {
+// A Client that was frozen during a partition learns of it only in the patience for the promoted replica.
+func TestDissentWithinPatienceNeedsMostSentinels(t *testing.T) {
 	t.Parallel()
 	s, _ := startConfirmingSentinel(t, [2]string{"new", "new"})
 	must(t, s.checkMaster("old:6379", 1, 1))

@@ -109,29 +109,29 @@ func TestStartWithoutReplicasNeedsMostSentinels(t *testing.T) {
 
 	// The second Sentinel still talks to its peers, but no longer tells a client who the master is.
 	second.MustDo(t, "ACL", "SETUSER", "default", "-sentinel|get-master-addr-by-name")
-	wantOutcome(t, starting(future).confirmAtStart(), "ok", "")
+	wantOutcome(t, starting(future).confirmByMajority(), "ok", "")
 
 	// The third is outdated.
 	host, port, _ := strings.Cut(redisd.Run(t).Addr, ":")
 	third.MustDo(t, "SENTINEL", "REMOVE", redisd.Master)
 	third.MustDo(t, "SENTINEL", "MONITOR", redisd.Master, host, port, 2)
-	wantOutcome(t, starting(future).confirmAtStart(), "unavailable", "only 1 of 3 Sentinel addresses name it")
+	wantOutcome(t, starting(future).confirmByMajority(), "unavailable", "only 1 of 3 Sentinel addresses name it")
 
 	// The rule does not apply to a Client that has been ready, and ends at the time limit.
 	awaitPassedCheck(wasReady)
-	wantOutcome(t, starting(time.Now().Add(-2*replicaGrace)).confirmAtStart(), "ok", "")
+	wantOutcome(t, starting(time.Now().Add(-2*replicaPatience)).confirmByMajority(), "ok", "")
 	start := time.Now()
 	awaitPassedCheck(starting(time.Time{}))
-	if took := time.Since(start); took < 2*replicaGrace {
-		t.Errorf("a start with one of three Sentinels took %v, want at least %v", took, 2*replicaGrace)
+	if took := time.Since(start); took < 2*replicaPatience {
+		t.Errorf("a start with one of three Sentinels took %v, want at least %v", took, 2*replicaPatience)
 	}
 
 	// One Sentinel that is outdated or silent does not delay a start.
 	second.MustDo(t, "ACL", "SETUSER", "default", "+@all")
-	wantOutcome(t, starting(future).confirmAtStart(), "ok", "")
+	wantOutcome(t, starting(future).confirmByMajority(), "ok", "")
 	must(t, third.Pause())
 	start = time.Now()
-	wantOutcome(t, starting(future).confirmAtStart(), "ok", "")
+	wantOutcome(t, starting(future).confirmByMajority(), "ok", "")
 	if took := time.Since(start); took >= c.opts.Timeout {
 		t.Errorf("the check took %v, want it not to wait for the silent Sentinel", took)
 	}

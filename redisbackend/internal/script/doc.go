@@ -22,9 +22,10 @@
 //	defer       to leave an operation, and all after it, for a later call
 //	stamp       the time of a call in microseconds, made unique; it orders all calls on one master
 //	watermark   a key with the stamp of a server's last call; it goes back if Redis loses writes
-//	gate        what refuses all calls while the servers restore lost data; see gate.lua
+//	gate        what refuses all calls during a roll call; see gate.lua
+//	sweep       the search for the records of grants that raw clients have removed; see repair.lua
 //	journal     the part of a reply that says what the call has stored; see journal.go
-//	restore     the merge of a server's memory into a Redis that has lost data; see restore.lua
+//	restore     the merge of a server's copy into a Redis that has lost data; see restore.lua
 //
 // # Reading the Lua
 //
@@ -34,10 +35,10 @@
 //
 //	basics      globals, util, keys, call, gate, work, reply, errors, bucket
 //	storage     sem, throttle, permits, capacity, slots, record, holders
-//	grants      grants, leases, issuer, repair, recovery
+//	grants      grants, leases, issuer, repair, damage
 //	the queue   waiters, servers, queue
 //	upkeep      lifecycle, housekeeping
-//	operations  acquire, holding, waiting, admin, listing, inspect, restore
+//	operations  acquire, holding, waiting, admin, listing, inspect, merge, restore
 //	entry       main, acl
 //
 // # Changing the Lua

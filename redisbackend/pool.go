@@ -2,12 +2,15 @@ package redisbackend
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/redisbackend/internal/timing"
+	"github.com/semserver/semserver/redisbackend/internal/upkeep"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -21,33 +24,62 @@ const (
 	drainInterval = 5 * time.Millisecond
 )
 
-// workers is the set of key workers, one for each semaphore in use.
-type workers struct {
-	env    *env
+// A pool is the set of key workers, one for each semaphore in use, and has the limits that they share.
+type pool struct {
+	Config
+	caller script.Caller
+	keeper *upkeep.Keeper
 	byName sync.Map // string -> *worker
+
+	// These are the methods of conn.Client and rawclients.Reserver, except in tests.
+	submit    func(...conn.Call)
+	send      func(conn.Call, time.Time)
+	watermark func(key string) (*conn.Watermark, error)
+	reserve   func(name string) bool
+
+	// These are the constants in wait.go, except in tests.
+	maxBlocking  time.Duration
+	leaveTimeout time.Duration
+
+	admissions admissionControl
+	tokenFloor tokenFloor
+	sequence   atomic.Uint64 // numbers calls and tickets
+	waiters    atomic.Int64  // unanswered acquires with a WAIT
+	halted     atomic.Bool   // all requests fail with SHUTDOWN
 }
 
-func newWorkers(env *env) *workers { return &workers{env: env} }
+func newPool(cfg Config, caller script.Caller, keeper *upkeep.Keeper) *pool {
+	p := &pool{Config: cfg, caller: caller, keeper: keeper, maxBlocking: maxBlocking, leaveTimeout: leaveTimeout}
+	// A random start keeps the tickets of different servers apart. Lua's numbers are exact up to 2^53.
+	p.sequence.Store(rand.Uint64N(1 << 52))
+	return p
+}
+
+// atQuota reports whether the server's copy of the grants has reached Limits.MaxMemory. The copy must have them all, so
+// the server can bound its memory only by making no more of them.
+func (p *pool) atQuota() bool {
+	return p.Limits.MaxMemory > 0 && p.keeper.UsedMemory() >= p.Limits.MaxMemory
+}
 
 // lock returns the locked worker of a semaphore, which it creates if necessary.
-func (ws *workers) lock(name string) *worker {
+func (p *pool) lock(name string) *worker {
 	for {
-		entry, ok := ws.byName.Load(name)
+		entry, ok := p.byName.Load(name)
 		if !ok {
-			entry, _ = ws.byName.LoadOrStore(name, newWorker(ws.env, name))
+			entry, _ = p.byName.LoadOrStore(name, newWorker(p, name))
 		}
 		w := entry.(*worker)
 		w.mu.Lock()
 		if w.phase != removed {
 			return w
 		}
-		w.mu.Unlock() // workers.run has just removed this worker, so get a new one
+		w.mu.Unlock() // pool.run has just removed this worker, so get a new one
 	}
 }
 
 // do executes requests and waits for their replies. The calls of all semaphores are submitted together, so that
 // they share a round trip.
-func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, began time.Time) {
+func (p *pool) do(requests []semaphore.Request, replies []semaphore.Reply, began time.Time) {
 	var batch sync.WaitGroup
 	batch.Add(len(requests))
 
@@ -69,9 +101,9 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 
 	// Consecutive requests for one semaphore are added under one lock, so they go into the same call.
 	var calls []conn.Call
-	returnBy := began.Add(ws.env.Hold)
+	returnBy := began.Add(p.Hold)
 	for i := 0; i < len(requests); {
-		w := ws.lock(requests[i].Semaphore())
+		w := p.lock(requests[i].Semaphore())
 		for ; i < len(requests) && requests[i].Semaphore() == w.name; i++ {
 			if err := checkSupported(requests[i]); err != nil {
 				ops[i].respond(semaphore.Reply{Err: err})
@@ -91,9 +123,9 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 
 	// This goroutine would only wait for a single call, so it may as well send it.
 	if len(calls) == 1 {
-		ws.env.send(calls[0], returnBy)
+		p.send(calls[0], returnBy)
 	} else {
-		ws.env.submit(calls...)
+		p.submit(calls...)
 	}
 	batch.Wait()
 }
@@ -108,16 +140,16 @@ func detachIfWaiting(o *op) *op {
 }
 
 // wake makes a semaphore's worker call Redis, if there is one.
-func (ws *workers) wake(name string) {
-	if w, ok := ws.byName.Load(name); ok {
+func (p *pool) wake(name string) {
+	if w, ok := p.byName.Load(name); ok {
 		w.(*worker).wake()
 	}
 }
 
 // each calls visit for every worker, under its lock, and submits the resulting calls together.
-func (ws *workers) each(visit func(*worker)) {
+func (p *pool) each(visit func(*worker)) {
 	var calls []conn.Call
-	for _, entry := range ws.byName.Range {
+	for _, entry := range p.byName.Range {
 		w := entry.(*worker)
 		w.mu.Lock()
 		visit(w)
@@ -126,34 +158,34 @@ func (ws *workers) each(visit func(*worker)) {
 		}
 		w.mu.Unlock()
 	}
-	ws.env.submit(calls...)
+	p.submit(calls...)
 }
 
 // run drives deadlines, retries and heartbeats, and removes idle workers. When ctx is done, it fails all requests.
-func (ws *workers) run(ctx context.Context) {
+func (p *pool) run(ctx context.Context) {
 	var elapsed time.Duration
 	for timing.Sleep(ctx, tickInterval, nil) {
 		elapsed += tickInterval
 		heartbeat := elapsed%heartbeatInterval == 0
 		now := time.Now()
-		ws.each(func(w *worker) {
+		p.each(func(w *worker) {
 			if heartbeat && w.idle() {
 				w.phase = removed
-				ws.byName.Delete(w.name)
+				p.byName.Delete(w.name)
 				return
 			}
 			w.tick(now, heartbeat)
 		})
 	}
-	ws.env.halted.Store(true)
-	ws.each((*worker).halt)
+	p.halted.Store(true)
+	p.each((*worker).halt)
 }
 
 // drain detaches all waiters, and waits until each worker has finished its requests or cannot reach Redis.
-func (ws *workers) drain(ctx context.Context) {
+func (p *pool) drain(ctx context.Context) {
 	for {
 		busy := false
-		ws.each(func(w *worker) {
+		p.each(func(w *worker) {
 			// This is repeated, because Redis may have queued more waiters since the last round.
 			for _, o := range w.waiters {
 				w.leave(o, savePosition, semaphore.ErrShutdown)
