@@ -111,6 +111,19 @@ func TestRollCallWaitsForADeadServerOnlyWhileOthersMakeProgress(t *testing.T) {
 	a.equal(a.check().absent, int64(1))
 }
 
+func TestRollCallOutlastsTheSlowRestoreOfOneSemaphore(t *testing.T) {
+	a, _ := setup(t, 3)
+	a.complete(numbered(3, acquire)...)
+	known := a.read()
+	a.raw("FLUSHDB")
+
+	for _, step := range known.steps(true) {
+		a.equal(a.runSteps(step), nil)
+		a.advance(timing.RollCall - time.Millisecond)
+	}
+	a.equal(a.raw("ZCARD", "k:holders"), int64(3))
+}
+
 func TestServerThatMayNotKnowAllCannotEndARollCallEarly(t *testing.T) {
 	a, _ := setupFlush(t)
 	a.answer(a.join(), Answer{IsDone: true})
