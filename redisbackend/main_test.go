@@ -8,6 +8,7 @@ import (
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -48,9 +49,14 @@ func open(t testing.TB, url string, configure ...func(*Config)) *Engine {
 	return e
 }
 
-// runNamedRedis starts a Redis whose data has an old name. That spares the first server its wait for others.
+// runNamedRedis starts a Redis whose data has an old name, and whose gate has seen a call. That spares the first server its
+// wait for others.
 func runNamedRedis(t testing.TB) *redisd.Server {
 	r := redisd.Run(t)
+	caller, _ := newCaller(DefaultConfig(Target{}))
+	r.MustDo(t, "FUNCTION", "LOAD", caller.Library.Source)
+	r.MustDo(t, caller.Touch("watermark", script.NoStamp)...)
+	r.MustDo(t, "DEL", "watermark")
 	r.MustDo(t, "SET", "sem::birth", 1)
 	return r
 }

@@ -8,6 +8,9 @@ import (
 // The commands of this file work on a server's watermark and on the gate; see gate.lua. known is the last stamp that the
 // server has seen on that master.
 
+// NoStamp is the known stamp of a server that takes every loss for a new start.
+const NoStamp = -1
+
 // Touch returns the command with which a health check raises a watermark, unless that shows a loss.
 func (c Caller) Touch(watermark string, known int64) []any {
 	return []any{"FCALL", c.Library.Name + "_touch", 1, watermark, c.scope(), known}

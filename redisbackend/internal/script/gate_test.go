@@ -155,7 +155,8 @@ func TestRestartStartsARollCallAlthoughTheWatermarkIsIntact(t *testing.T) {
 	}{
 		"another server is late": {func(a *server) { a.answer(a.join(), knowing("b")) }, timing.RollCall},
 		"the server is alone":    {func(a *server) { a.answer(a.join(), knowing()) }, timing.Reconnect},
-		"the server is new":      {func(a *server) { a.call.KnownStamp = 0; a.check() }, timing.Reconnect},
+		"the server is new":      {func(a *server) { a.call.KnownStamp = 0; a.check() }, timing.RollCall},
+		"it restores nothing":    {func(a *server) { a.call.KnownStamp = NoStamp; a.check() }, timing.Reconnect},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, _ := setup(t, 1)

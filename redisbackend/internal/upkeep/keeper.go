@@ -125,7 +125,7 @@ func (k *Keeper) Run(ctx context.Context) {
 // Touch implements conn.Options.Touch.
 func (k *Keeper) Touch(watermark string, known int64) []any {
 	if k.NoRestore {
-		known = 0
+		known = script.NoStamp
 	}
 	return k.Caller.Touch(watermark, known)
 }
@@ -139,8 +139,9 @@ func (k *Keeper) Guard(name string, call *script.Call, now int64, watermark *con
 	call.Deadline = now + max(time.Second, 2*k.Redis.Timeout).Milliseconds()
 	call.Watermark = watermark.Key
 	call.Revision = k.mirror.Revision(name)
-	if !k.NoRestore {
-		call.KnownStamp = watermark.Known()
+	call.KnownStamp = watermark.Known()
+	if k.NoRestore {
+		call.KnownStamp = script.NoStamp
 	}
 }
 
