@@ -478,6 +478,46 @@ func TestRedisModeOldServerRestoresIntoTheDataOfANewOne(t *testing.T) {
 	young.Want(1, "SEM.RELEASE", "k", "restored")
 }
 
+// The other masters have only unused semaphores, which the server does not copy, and so cannot recognize.
+func TestRedisModeClusterKeepsItsNameIfTheMasterWithTheNameIsFlushed(t *testing.T) {
+	t.Parallel()
+	cluster := redisd.RunCluster(t)
+	master, err := cluster.Owner("sem::birth")
+	noError(t, err)
+
+	var lock, unused string
+	for i := 0; lock == "" || unused == ""; i++ {
+		if owner, _ := cluster.Owner(fmt.Sprint(i)); owner == master {
+			lock = fmt.Sprint(i)
+		} else {
+			unused = fmt.Sprint(i)
+		}
+	}
+	predecessor := testserver.StartRedisMode(t, cluster.URL())
+	c := predecessor.Dial()
+	c.Want(1, "SEM.RELEASE", unused, c.Acquire(unused, "CAPACITY", 1).Holder)
+	predecessor.Stop()
+
+	c = testserver.StartRedisMode(t, cluster.URL()).Dial()
+	c.Acquire(lock, "CAPACITY", 1, "LEASE", forever)
+	master.MustDo(t, "FLUSHALL")
+	if got := retry(c, "SEM.ACQUIRE", lock, "CAPACITY", 1); got != nil {
+		t.Errorf("second acquire of the held lock: got %v, want no grant", got)
+	}
+}
+
+func TestRedisModeKeepsItsCopyIfOnlyTheNameChanges(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	lock := newHeldLock(t, r.URL())
+	r.MustDo(t, "SET", "sem::birth", 1)
+	time.Sleep(2 * time.Second) // for a health check
+	if log := lock.server.Log(); strings.Contains(log, "other data") {
+		t.Errorf("the server has dropped its copy:\n%s", log)
+	}
+	lock.handOver()
+}
+
 func TestRedisModeWarnsIfAServerHasMissedTheRestore(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)

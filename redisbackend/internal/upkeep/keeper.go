@@ -109,7 +109,7 @@ func (k *Keeper) Bind(client *conn.Client, workers Workers, replenisher Replenis
 	k.registry = Registry{Client: client.Redis(), Layout: k.layout}
 	k.workers = workers
 	k.replenisher = replenisher
-	k.name = dataName{registry: k.registry, hasRevision: k.mirror.HasRevision}
+	k.name = dataName{registry: k.registry, hasRevision: k.mirror.HasRevision, hasKeptWrites: client.HasKeptWrites}
 	k.sharer = newSharer(k.Config, client, &k.mirror)
 }
 

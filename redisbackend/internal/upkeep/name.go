@@ -27,6 +27,8 @@ type dataName struct {
 	registry Registry
 	// hasRevision reports whether the server's copy has this revision of a semaphore.
 	hasRevision func(name string, revision int64) bool
+	// hasKeptWrites is the method of conn.Client.
+	hasKeptWrites func(context.Context) bool
 
 	current int64   // 0 before the first check
 	former  []int64 // the earlier names of the same data, which an old snapshot can bring back
@@ -58,6 +60,9 @@ func (d *dataName) check(ctx context.Context, stamp int64, isLost bool) (origin,
 		// It began after this server's data had vanished. Otherwise the empty Redis of a new server would win.
 		d.former = append(d.former, d.current)
 		d.founded = stored
+	case d.hasKeptWrites(ctx):
+		// Only the name was lost, and a new server has given another.
+		d.former = append(d.former, d.current)
 	default:
 		d.former = nil
 		d.founded = 0
@@ -73,7 +78,7 @@ func (d *dataName) check(ctx context.Context, stamp int64, isLost bool) (origin,
 func (d *dataName) give(ctx context.Context, stamp int64, isLost bool) (int64, origin, error) {
 	name := d.current
 	found := sameData
-	if name == 0 || isLost {
+	if name == 0 || (isLost && !d.hasKeptWrites(ctx)) {
 		revisions, err := d.oldestRevisions(ctx)
 		if err != nil {
 			return 0, 0, err

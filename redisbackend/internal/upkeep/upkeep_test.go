@@ -1,6 +1,7 @@
 package upkeep
 
 import (
+	"context"
 	"encoding/gob"
 	"fmt"
 	"os"
@@ -78,7 +79,7 @@ func TestRawHoldersOfAllPermitsMakeASemaphoreBusy(t *testing.T) {
 
 func TestNameTellsTheServersDataFromAnother(t *testing.T) {
 	r, registry := newRegistry(t)
-	d := dataName{registry: registry}
+	d := dataName{registry: registry, hasKeptWrites: func(context.Context) bool { return false }}
 	for _, step := range []struct {
 		what    string
 		stored  int64 // 0 for none
