@@ -89,6 +89,9 @@ type Loss struct {
 	HasLostWrites bool  // a roll call has found lost writes
 	Founded       int64 // see script.Begin
 
+	// Heard is the result of Latest from before the states were read, or 0. Without a loss, later news is of later calls.
+	Heard int64
+
 	// Redis has never had the writes of this server between these stamps.
 	GapAfter, GapUntil int64
 }
@@ -153,6 +156,9 @@ func (m *Mirror) mayHaveVanished(c *semaphoreCopy, loss Loss) bool {
 
 // addsTo reports whether the copy may have something that Redis lacks.
 func (c *semaphoreCopy) addsTo(stored script.State, loss Loss) bool {
+	if !loss.HasLostWrites && loss.Heard > 0 && c.seenAt > loss.Heard {
+		return false
+	}
 	isCreatedAnew := c.seenAt < loss.Founded && loss.Founded < stored.Revision()
 	return isCreatedAnew || c.state.IsAheadOf(stored) || stored.AwaitsRestore()
 }

@@ -33,6 +33,13 @@ type Mirror struct {
 // Used returns the size of the copies' grants in bytes.
 func (m *Mirror) Used() int64 { return m.used.Load() }
 
+// Latest returns the highest stamp that the Mirror has had.
+func (m *Mirror) Latest() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.latest
+}
+
 // Apply adds a journal of this server or of another one.
 func (m *Mirror) Apply(name string, j *script.Journal) {
 	if j.After.Revision() == 0 {

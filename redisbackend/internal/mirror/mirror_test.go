@@ -293,6 +293,7 @@ func TestPlanRestoresOnlyWhatRedisLacks(t *testing.T) {
 	}{
 		{"Redis is empty", "", nil, Loss{Now: f.stamp}, 5},
 		{"Redis is behind", earlier.After, nil, Loss{}, 5},
+		{"the copy has moved on since the state was read", earlier.After, nil, Loss{Heard: earlier.Stamp}, 0},
 		{"Redis has it", known.After, nil, Loss{HasLostWrites: true}, 0},
 		{"Redis is ahead", later.After, nil, Loss{HasLostWrites: true}, 0},
 		{"waiters after a loss", known.After, queue, Loss{HasLostWrites: true}, 6},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -61,17 +60,21 @@ func (k *Keeper) probe(ctx context.Context, states map[string]script.State) ([]s
 		return nil, err
 	}
 
-	type reads struct{ free, live, liveInSeconds *redis.IntCmd }
-	all := make(map[string]reads, len(states))
-	minScore := strconv.FormatInt(now.UnixMilli(), 10)
-	minSeconds := strconv.FormatInt(now.Unix()+1, 10)
-	maxSeconds := strconv.FormatInt(script.MaxSeconds, 10)
+	// Most semaphores have no holders, so only a second round trip looks at the scores.
+	type reads struct{ free, held, live, liveInSeconds *redis.IntCmd }
+	all := make(map[string]*reads, len(states))
 	pipe := k.client.Redis().Pipeline()
 	for name := range states {
-		all[name] = reads{
-			free:          pipe.LLen(ctx, k.layout.Permits(name)),
-			live:          pipe.ZCount(ctx, k.layout.Holders(name), minScore, "inf"),
-			liveInSeconds: pipe.ZCount(ctx, k.layout.Holders(name), minSeconds, maxSeconds),
+		all[name] = &reads{free: pipe.LLen(ctx, k.layout.Permits(name)), held: pipe.ZCard(ctx, k.layout.Holders(name))}
+	}
+	if _, err := pipe.Exec(ctx); err != nil && !concernsOneKey(err) {
+		return nil, err
+	}
+	for name, read := range all {
+		if read.held.Val() > 0 {
+			read.free = pipe.LLen(ctx, k.layout.Permits(name)) // again, or the permits of a busy one would rarely add up
+			read.live = pipe.ZCount(ctx, k.layout.Holders(name), fmt.Sprint(now.UnixMilli()), "inf")
+			read.liveInSeconds = pipe.ZCount(ctx, k.layout.Holders(name), fmt.Sprint(now.Unix()+1), fmt.Sprint(int64(script.MaxSeconds)))
 		}
 	}
 	if _, err := pipe.Exec(ctx); err != nil && !concernsOneKey(err) {
@@ -80,7 +83,10 @@ func (k *Keeper) probe(ctx context.Context, states map[string]script.State) ([]s
 
 	var due []string
 	for name, read := range all {
-		probe := script.Probe{State: states[name], Free: read.free.Val(), Live: read.live.Val() + read.liveInSeconds.Val()}
+		probe := script.Probe{State: states[name], Free: read.free.Val()}
+		if read.live != nil {
+			probe.Live = read.live.Val() + read.liveInSeconds.Val()
+		}
 		if probe.Free == 0 && probe.HasRawHolders() {
 			k.replenisher.MarkBusy(name)
 		}

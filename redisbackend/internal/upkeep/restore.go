@@ -119,6 +119,7 @@ func (a *attempt) run(ctx context.Context) error {
 	var failure error
 	for names := range slices.Chunk(slices.Collect(maps.Keys(a.marked)), walkBatch) {
 		a.askPeers(ctx, names)
+		a.loss.Heard = a.mirror.Latest()
 		states, err := a.registry.states(ctx, names)
 		if len(states) == 0 && err != nil {
 			return err

@@ -82,9 +82,14 @@ func (k *Keeper) walkSlowly(ctx context.Context) error {
 	isLocked, err := k.tryLock(ctx)
 	reconciles := isLocked || hasRestored
 
+	pause := walkPause
+	if hasRestored {
+		pause /= 10 // raw clients are waiting for their Lists
+	}
+
 	began := time.Now()
 	if err == nil && (reconciles || !k.NoRestore) {
-		err = k.walk(ctx, reconciles, walkPause)
+		err = k.walk(ctx, reconciles, pause)
 	}
 	if err != nil {
 		k.hasRestored.CompareAndSwap(false, hasRestored)
