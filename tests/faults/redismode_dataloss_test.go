@@ -573,6 +573,9 @@ func TestRedisModeWithoutRestoreStartsAnewAfterEachFlush(t *testing.T) {
 
 	r.MustDo(t, "EVAL", "return redis.call('DEL', unpack(redis.call('KEYS', 'sem:k:*')))", 0)
 	servers[0].Dial().Acquire("k", "CAPACITY", 1)
+	if log := servers[0].Log(); strings.Contains(log, restored) || !strings.Contains(log, "--redis-no-restore is for tests") {
+		t.Errorf("want a warning about the flag, and no restore:\n%s", log)
+	}
 }
 
 func TestRedisModeServerIsReadyOnlyWithAWholeCopy(t *testing.T) {

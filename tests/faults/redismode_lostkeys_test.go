@@ -84,7 +84,7 @@ func TestRedisModeLogsHowToDeleteASemaphore(t *testing.T) {
 	lock := newHeldLock(t, r.URL())
 	r.MustDo(t, "DEL", "sem:k:meta")
 	lock.handOver()
-	wantLogged(t, lock.server, "`semctl delete NAME --force`")
+	wantLogged(t, lock.server, "`semctl delete NAME --force --yes`")
 }
 
 func TestRedisModeDeleteEndsWaitsAtAllServers(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/redis/go-redis/v9"
@@ -79,7 +78,7 @@ func answeredTouches(touches []touch) ([]touch, error) {
 type Check struct {
 	Gate
 	IsFirst   bool // no check of this master has passed so far
-	IsLost    bool // the master lacks writes that it has acknowledged, or it is another Redis
+	LacksOwn  bool // the master lacks writes that it has acknowledged, or it is another Redis
 	IsCalled  bool // the Client has not joined Gate.RollCall
 	HasOpened bool // the previous check has found the gate closed, and this one finds it open
 
@@ -97,7 +96,7 @@ func (m *master) checkGate(touches []touch) (Gate, error) {
 	check := &Check{
 		Gate:      gate,
 		IsFirst:   !m.hasPassed,
-		IsLost:    slices.ContainsFunc(touches, touch.showsLoss),
+		LacksOwn:  slices.ContainsFunc(touches, touch.showsLoss),
 		IsCalled:  gate.RollCall != m.joined,
 		HasOpened: m.status.Load().isClosed && !gate.IsClosed,
 		master:    m,
@@ -180,26 +179,24 @@ func (r *RollCall) Answer(ctx context.Context, command GateCommand) error {
 	return err
 }
 
-// Stamp returns a stamp that all masters have reached. It fails if a watermark shows a loss, or a gate is closed.
-func (c *Client) Stamp(ctx context.Context) (int64, error) {
-	lowest := int64(math.MaxInt64)
+// CheckGates fails if a watermark shows a loss, or a gate is closed.
+func (c *Client) CheckGates(ctx context.Context) error {
 	for _, m := range c.listMasters() {
 		w, err := m.usableWatermark()
 		if errors.Is(err, errNoWatermark) && len(m.watermarks()) == 0 {
 			continue // it stores none of our keys
 		}
 		if err != nil {
-			return 0, err
+			return err
 		}
 
 		t, err := m.touchNow(ctx, w, c.opts.Touch)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		if t.showsLoss() || t.gate().IsClosed {
-			return 0, errRestoring
+			return errRestoring
 		}
-		lowest = min(lowest, t.gate().Stamp)
 	}
-	return lowest, nil
+	return nil
 }

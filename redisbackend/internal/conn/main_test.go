@@ -85,7 +85,7 @@ func withWatermark(onLoss func()) func(*Options) {
 		o.Watermarks = slices.Values([]string{"watermark"})
 		o.Touch = touch(false)
 		o.OnCheck = func(ctx context.Context, check *Check) (err error) {
-			if check.IsLost {
+			if check.LacksOwn {
 				_, err = check.Join(ctx, func() GateCommand { onLoss(); return touch(true) })
 			}
 			return err

@@ -44,11 +44,13 @@ func (m *Mirror) mark(name string, cause Cause) {
 	m.lost[name] = max(m.lost[name], cause)
 }
 
-// Unmark lets the calls on a semaphore through again.
-func (m *Mirror) Unmark(name string) {
+// Unmark lets the calls on semaphores through again.
+func (m *Mirror) Unmark(names ...string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.lost, name)
+	for _, name := range names {
+		delete(m.lost, name)
+	}
 	if len(m.lost) == 0 {
 		m.lost = nil // a map does not shrink
 	}

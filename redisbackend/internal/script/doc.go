@@ -37,7 +37,7 @@
 //	storage     sem, throttle, permits, capacity, slots, record, holders
 //	grants      grants, leases, issuer, repair, damage
 //	the queue   waiters, servers, queue
-//	upkeep      lifecycle, housekeeping
+//	lifetime    lifecycle, housekeeping
 //	operations  acquire, holding, waiting, admin, listing, inspect, merge, restore
 //	entry       main, acl
 //

@@ -38,7 +38,7 @@ end
 
 -- The limits of the phases of an admitted call. Each phase has its own, so that a backlog of expired leases or
 -- of waiters does not keep holders from renewing.
-Work.FOR_UPKEEP = 2000
+Work.FOR_HOUSEKEEPING = 2000
 Work.FOR_OPERATIONS = 5000
 
 -- The limit of each phase of a call that is not admitted.

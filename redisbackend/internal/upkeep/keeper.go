@@ -115,6 +115,10 @@ func (k *Keeper) Bind(client *conn.Client, workers Workers, replenisher Replenis
 
 // Run runs the Keeper's loops until ctx is done.
 func (k *Keeper) Run(ctx context.Context) {
+	if k.NoRestore {
+		k.Logger.Warn("--redis-no-restore is for tests: if Redis loses data, this server grants held permits again, even beside servers that restore")
+	}
+
 	var loops sync.WaitGroup
 	loops.Go(func() { k.sharer.run(ctx) })
 	loops.Go(func() { k.runWalks(ctx) })

@@ -37,13 +37,13 @@ type dataName struct {
 }
 
 // check reads the name in Redis, or gives the data one. The server then belongs to that data. stamp precedes the call,
-// and isLost says whether the server's watermark shows a loss.
-func (d *dataName) check(ctx context.Context, stamp int64, isLost bool) (origin, error) {
+// and lacksOwn says whether the server's watermark shows a loss.
+func (d *dataName) check(ctx context.Context, stamp int64, lacksOwn bool) (origin, error) {
 	key := d.registry.Layout.Birth()
 	found := sameData
 	stored, err := d.registry.Client.Get(ctx, key).Int64()
 	if errors.Is(err, redis.Nil) {
-		stored, found, err = d.give(ctx, stamp, isLost)
+		stored, found, err = d.give(ctx, stamp, lacksOwn)
 	}
 	if conn.IsMigrating(err) {
 		return sameData, nil // a stuck hash slot must not stop the others
@@ -75,10 +75,10 @@ func (d *dataName) check(ctx context.Context, stamp int64, isLost bool) (origin,
 
 // give names data that has no name, unless another server is quicker. It returns the name that Redis has afterwards.
 // Redis may be empty, may have evicted the key, or may have data from a release that gave no names.
-func (d *dataName) give(ctx context.Context, stamp int64, isLost bool) (int64, origin, error) {
+func (d *dataName) give(ctx context.Context, stamp int64, lacksOwn bool) (int64, origin, error) {
 	name := d.current
 	found := sameData
-	if name == 0 || (isLost && !d.hasKeptWrites(ctx)) {
+	if name == 0 || (lacksOwn && !d.hasKeptWrites(ctx)) {
 		revisions, err := d.oldestRevisions(ctx)
 		if err != nil {
 			return 0, 0, err

@@ -26,7 +26,7 @@ var errJoined = errors.New("the server has joined another roll call")
 type tally struct {
 	began      time.Time
 	isLoss     bool   // a roll call has found lost writes
-	isLost     bool   // some were this server's
+	lacksOwn   bool   // some were this server's
 	lostKeyOf  string // one of the semaphores that have lost a key
 	semaphores int
 	permits    script.Merged
@@ -68,13 +68,13 @@ func (k *Keeper) runRestores(ctx context.Context) {
 }
 
 func (k *Keeper) reportRestore(t tally) {
-	if t.semaphores == 0 && !t.isLost {
+	if k.NoRestore || (t.semaphores == 0 && !t.lacksOwn) {
 		return
 	}
 	k.Metrics.RestoredSemaphores.Add(float64(t.semaphores))
 	k.Metrics.RestoredPermits.Add(float64(t.permits.Added))
 	if t.lostKeyOf != "" {
-		k.Logger.Warn("Redis has lost a key of a semaphore, as by an eviction; to remove a semaphore, use `semctl delete NAME --force`",
+		k.Logger.Warn("Redis has lost a key of a semaphore, as by an eviction; to remove a semaphore, use `semctl delete NAME --force --yes`",
 			"semaphore", t.lostKeyOf)
 	}
 	k.Logger.Warn("restored the data that Redis had lost", "semaphores", t.semaphores, "permits", t.permits.Added,
@@ -105,8 +105,8 @@ func (k *Keeper) newAttempt(t *tally) *attempt {
 	}
 	for _, r := range a.rollCalls {
 		a.loss.HasLostWrites = a.loss.HasLostWrites || r.isLoss
-		if r.isLost {
-			t.isLost = true
+		if r.lacksOwn {
+			t.lacksOwn = true
 			a.loss.GapAfter, a.loss.GapUntil = r.gapAfter, r.gapUntil
 		}
 	}
@@ -166,7 +166,7 @@ func (a *attempt) restore(ctx context.Context, states map[string]script.State) e
 			done = append(done, name)
 		}
 	}
-	if err := a.unlessJoined(func() { a.unmark(done...) }); err != nil {
+	if err := a.unlessJoined(func() { a.mirror.Unmark(done...) }); err != nil {
 		return err
 	}
 
@@ -198,18 +198,12 @@ func (a *attempt) unlessJoined(step func()) error {
 	return nil
 }
 
-func (a *attempt) unmark(names ...string) {
-	for _, name := range names {
-		a.mirror.Unmark(name)
-	}
-}
-
 // conclude handles a restore that may have ended. It returns an error if the attempt must be repeated.
 func (a *attempt) conclude(call *sideCall) error {
 	switch {
 	case !call.hasEnded(), conn.IsMigrating(call.err):
 	case call.err == nil:
-		a.unmark(call.name)
+		a.mirror.Unmark(call.name)
 	case isDamaged(call.err):
 		a.Logger.Error("cannot restore a semaphore", "semaphore", call.name, "error", call.err)
 		for _, s := range a.mirror.Copy(call.name).Sightings {

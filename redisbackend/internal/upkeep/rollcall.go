@@ -17,8 +17,8 @@ import (
 // A rollCall is one that this server has joined.
 type rollCall struct {
 	*conn.RollCall
-	isLoss bool // some server has found lost writes
-	isLost bool // this one has
+	isLoss   bool // some server has found lost writes
+	lacksOwn bool // this one has
 
 	gapAfter, gapUntil int64 // see mirror.Loss
 }
@@ -39,19 +39,19 @@ func (k *Keeper) OnCheck(ctx context.Context, check *conn.Check) error {
 			"their last grants may be missing", "servers", check.Absent)
 	}
 
-	mustJoin := check.IsLost || check.IsCalled
+	mustJoin := check.LacksOwn || check.IsCalled
 	if !mustJoin && !check.Owns(k.layout.Birth()) {
 		return nil
 	}
 
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	origin, err := k.name.check(ctx, check.Stamp, check.IsLost)
+	origin, err := k.name.check(ctx, check.Stamp, check.LacksOwn)
 	if err != nil {
 		return err
 	}
 	if origin != otherData {
-		k.sharer.rename(k.name.current)
+		k.sharer.data.Store(k.name.current)
 	}
 	if !mustJoin && origin == sameData {
 		return nil
@@ -76,14 +76,15 @@ func (k *Keeper) checkCrossSlot(ctx context.Context, watermarks []string) error 
 
 // join joins a roll call, and hands it to the restorer. The caller holds mu.
 func (k *Keeper) join(ctx context.Context, check *conn.Check, origin origin) error {
-	if check.IsLost {
+	if check.LacksOwn {
 		k.losses.Add(1)
 	}
 	if origin == otherData {
 		k.Logger.Error("Redis has other data than before, so the server drops its copy and uses that data; check that --redis leads to the right one",
-			"url", k.Redis.Target.String())
-	} else if check.IsLost {
-		k.Logger.Error("Redis has lost acknowledged writes; requests wait until the servers have restored them", "url", k.Redis.Target.String())
+			"url", k.Redis.Target.String(), "born", time.UnixMicro(k.name.current))
+	} else if check.LacksOwn {
+		k.Logger.Error("Redis has lost acknowledged writes; requests wait until the servers have restored them; "+
+			"to flush Redis on purpose, stop all servers first, or use --redis-no-restore in tests", "url", k.Redis.Target.String())
 	}
 
 	joined, err := check.Join(ctx, func() conn.GateCommand {
@@ -102,8 +103,8 @@ func (k *Keeper) join(ctx context.Context, check *conn.Check, origin origin) err
 		return err
 	}
 
-	isLost := check.IsLost && origin != otherData
-	r := rollCall{RollCall: joined, isLoss: isLost || check.IsLoss, isLost: isLost}
+	lacksOwn := check.LacksOwn && origin != otherData
+	r := rollCall{RollCall: joined, isLoss: lacksOwn || check.IsLoss, lacksOwn: lacksOwn}
 	r.gapAfter, r.gapUntil = check.Gap()
 	k.unanswered = append(k.unanswered, r)
 	if check.IsClosed {

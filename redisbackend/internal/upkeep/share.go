@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/semserver/semserver/redisbackend/internal/conn"
@@ -22,6 +23,7 @@ type sharer struct {
 	mirror  *mirror.Mirror
 	logger  *slog.Logger
 	sendNow chan struct{}
+	data    atomic.Int64 // the name of the data
 
 	// receiving is held while the journals of a message are applied, so that none follows startOver.
 	receiving sync.Mutex
@@ -35,7 +37,6 @@ type sharer struct {
 
 	// mu guards the fields below. It is taken last.
 	mu        sync.Mutex
-	data      int64 // the name of the data
 	roster    roster
 	outbox    mirror.Outbox
 	next      message             // the other parts of the next message
@@ -132,13 +133,6 @@ func (s *sharer) peers() (ids []string, hearsItself bool) {
 	return s.roster.ids(), s.roster.hearsItself()
 }
 
-// rename sets the name of the data.
-func (s *sharer) rename(data int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.data = data
-}
-
 // startOver clears the mirror and all unsent news, because the server has met other data.
 func (s *sharer) startOver(data int64) {
 	s.receiving.Lock()
@@ -147,7 +141,7 @@ func (s *sharer) startOver(data int64) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.data = data
+	s.data.Store(data)
 	s.roster = roster{}
 	s.outbox = mirror.Outbox{}
 	s.next = message{}
@@ -183,7 +177,8 @@ func (s *sharer) send(ctx context.Context) {
 	isRefused := conn.IsRejected(err)
 	if isRefused && !s.hasWarned {
 		s.hasWarned = true
-		s.logger.Warn("cannot publish, so the other servers learn of this one's grants seconds late", "channel", s.channel, "error", err)
+		s.logger.Warn("cannot publish, so the other servers learn of this one's grants seconds late; allow PUBLISH on this channel",
+			"channel", s.channel, "error", err)
 	}
 	if err == nil || isRefused {
 		s.mu.Lock()
@@ -205,7 +200,7 @@ func (s *sharer) publish(ctx context.Context, m message) error {
 func (s *sharer) takeNews() message {
 	s.mu.Lock()
 	news := s.next
-	news.Data = s.data
+	news.Data = s.data.Load()
 	outbox := s.outbox
 	questions := s.questions
 	s.next = message{}
@@ -252,19 +247,13 @@ func (s *sharer) receive(payload string) {
 
 	s.receiving.Lock()
 	defer s.receiving.Unlock()
-	if !s.isAbout(m.Data) {
+	if m.Data != s.data.Load() {
 		return
 	}
 	for _, j := range m.Journals {
 		s.mirror.Apply(j.Name, &j.Journal)
 	}
 	s.noteSender(sender, m) // only now, because an answer counts once its journals are in the mirror
-}
-
-func (s *sharer) isAbout(data int64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return data == s.data
 }
 
 func (s *sharer) noteSender(sender string, m message) {

@@ -54,7 +54,7 @@ func (k *Keeper) runWalks(ctx context.Context) {
 func (k *Keeper) readAll(ctx context.Context) error {
 	k.sharer.greet(ctx)
 	joins := k.joins.Load()
-	if _, err := k.client.Stamp(ctx); err != nil {
+	if err := k.client.CheckGates(ctx); err != nil {
 		return err
 	}
 	if !k.NoRestore {
@@ -64,7 +64,7 @@ func (k *Keeper) readAll(ctx context.Context) error {
 	}
 
 	// No watermark guards the plain reads. After a loss, they would have missed semaphores.
-	if _, err := k.client.Stamp(ctx); err != nil {
+	if err := k.client.CheckGates(ctx); err != nil {
 		return err
 	}
 	k.mu.Lock()
