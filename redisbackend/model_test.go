@@ -289,6 +289,7 @@ func (w *world) send(server int) {
 		w.expect("a release", do(semaphore.Release{Key: name, Holder: holder, Token: held.token}).Value, 1)
 		delete(s.holders, holder)
 	case isHolder:
+		time.Sleep(time.Millisecond) // Redis cannot order what happens to a lease within one
 		w.expect("a renewal", do(semaphore.Renew{Key: name, Holder: holder, Token: held.token, Lease: lease}).Value, lease.Milliseconds())
 		held.days = days
 		s.holders[holder] = held

@@ -213,8 +213,12 @@ local function is_news(stated, stamp, grant, current)
     return not current or current.token < grant.token
   end
 
-  -- Only a later sighting shortens a lease, because the holder may rely on the longer one.
-  return grant.score > current.score or (grant.score < current.score and stamp > stated.used_stamp)
+  -- The holder may rely on the longer lease. So a sighting must follow Redis's last call to shorten one, but only the last
+  -- renewal to prolong it.
+  if grant.score > current.score then
+    return stamp >= 1000 * (current.expires_at - current.lease_ms)
+  end
+  return grant.score < current.score and stamp > stated.used_stamp
 end
 
 -- put_back adds a grant that a server has seen at a stamp, or updates its lease. It returns false if the work limit

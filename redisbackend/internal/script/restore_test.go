@@ -161,6 +161,18 @@ func TestRestoresMergeInAnyOrder(t *testing.T) {
 	}
 }
 
+func TestOlderSightingDoesNotProlongALeaseThatRedisKnowsToBeShortened(t *testing.T) {
+	a, b := setup(t, 1)
+	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 1, Lease: time.Hour})
+	older := a.read()
+	a.advance(time.Millisecond)
+	b.do(semaphore.Renew{Holder: "x", Lease: time.Minute})
+
+	want := a.scores()
+	a.restore(older)
+	a.equal(a.scores(), want)
+}
+
 // withHole returns the copies of two servers that have each missed the other's last grant.
 func withHole(a, b *server) (first, second semaphoreCopy) {
 	before := a.read()
