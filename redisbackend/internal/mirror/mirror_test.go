@@ -144,7 +144,7 @@ func TestCopiesNeverEndAHeldGrantAndConverge(t *testing.T) {
 		send := func(from *server) {
 			for _, j := range from.outbox.Journals {
 				for _, to := range servers {
-					if to != from && !(losesMessages && random.IntN(3) == 0) {
+					if to != from && (!losesMessages || random.IntN(3) > 0) {
 						to.inbox = append(to.inbox, j)
 					}
 				}

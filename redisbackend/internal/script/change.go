@@ -19,23 +19,26 @@ func (d *decoder) change() semaphore.Change {
 	return c
 }
 
-var changeKinds = map[string]semaphore.ChangeKind{
-	"created":          semaphore.ChangeCreated,
-	"resized":          semaphore.ChangeResized,
-	"paused":           semaphore.ChangePaused,
-	"deleted":          semaphore.ChangeDeleted,
-	"released":         semaphore.ChangeReleased,
-	"capacity":         semaphore.ChangeCapacity,
-	"capacity_awaited": semaphore.ChangeCapacityAwaited,
-}
-
 func (d *decoder) changeKind() semaphore.ChangeKind {
-	name := d.string()
-	kind, isKnown := changeKinds[name]
-	if !isKnown {
+	switch name := d.name(); string(name) {
+	case "created":
+		return semaphore.ChangeCreated
+	case "resized":
+		return semaphore.ChangeResized
+	case "paused":
+		return semaphore.ChangePaused
+	case "deleted":
+		return semaphore.ChangeDeleted
+	case "released":
+		return semaphore.ChangeReleased
+	case "capacity":
+		return semaphore.ChangeCapacity
+	case "capacity_awaited":
+		return semaphore.ChangeCapacityAwaited
+	default:
 		d.fail(fmt.Errorf("unknown kind of change %q", name))
+		return 0
 	}
-	return kind
 }
 
 func (d *decoder) setup() semaphore.Setup {
