@@ -174,6 +174,24 @@ func TestRestartStartsARollCallAlthoughTheWatermarkIsIntact(t *testing.T) {
 	}
 }
 
+func TestSilenceStartsNoRollCallIfRedisHasOnlyHung(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(a.library.Source))
+	a.call.KnownStamp = NoStamp
+	a.check()
+	a.wantClosedFor(timing.Reconnect)
+
+	a.call.KnownStamp = a.check().stamp
+	a.advance(time.Minute)
+	a.equal(a.check().isClosed, false)
+
+	// It has been a replica meanwhile, and has the server's last write.
+	a.advance(time.Minute)
+	a.call.KnownStamp = a.now.Add(-time.Second).UnixMicro()
+	a.raw("SET", a.call.Watermark, a.call.KnownStamp)
+	a.equal(a.check().isClosed, true)
+}
+
 func TestGateConcernsOneDatabaseAndPrefix(t *testing.T) {
 	a, b := setupFlush(t)
 	a.equal(a.check().isClosed, true)
