@@ -110,7 +110,7 @@ func (k *Keeper) Bind(client *conn.Client, workers Workers, replenisher Replenis
 	k.workers = workers
 	k.replenisher = replenisher
 	k.name = dataName{registry: k.registry, hasRevision: k.mirror.HasRevision, hasKeptWrites: client.HasKeptWrites}
-	k.sharer = newSharer(k.Config, client, &k.mirror)
+	k.sharer = newSharer(k.Config, client, &k.mirror, k.walkNow)
 }
 
 // Run runs the Keeper's loops until ctx is done.

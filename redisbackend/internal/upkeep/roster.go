@@ -20,6 +20,7 @@ type roster struct {
 
 type peer struct {
 	heardAt  time.Duration
+	number   uint64 // of its last message
 	answered uint64 // the last question of this server that it has answered
 }
 
@@ -33,8 +34,8 @@ func (r *roster) hearItself() { r.echoUntil = r.clock + timing.PeerSilence }
 
 func (r *roster) hearsItself() bool { return r.clock < r.echoUntil }
 
-// hear records a message from another server, and reports whether that server is new.
-func (r *roster) hear(id string, answered uint64) (isNew bool) {
+// hear records a message from another server. It reports whether that server is new, and whether messages are missing.
+func (r *roster) hear(id string, number, answered uint64) (isNew, hasGap bool) {
 	p := r.peers[id]
 	isNew = p == nil
 	if isNew {
@@ -44,9 +45,11 @@ func (r *roster) hear(id string, answered uint64) (isNew bool) {
 		p = new(peer)
 		r.peers[id] = p
 	}
+	hasGap = number != p.number+1
+	p.number = number
 	p.heardAt = r.clock
 	p.answered = max(p.answered, answered)
-	return isNew
+	return isNew, hasGap
 }
 
 // isAlone reports whether there is no other server. At first, the others may not have replied yet.

@@ -15,7 +15,7 @@ import (
 )
 
 // A sharer sends this server's journals to the other servers, and applies theirs. A message that fails is not sent again,
-// because the walk makes up for it.
+// because the gap starts a walk, which makes up for it.
 type sharer struct {
 	id      string
 	channel string
@@ -23,6 +23,7 @@ type sharer struct {
 	mirror  *mirror.Mirror
 	logger  *slog.Logger
 	sendNow chan struct{}
+	walkNow chan<- struct{}
 	data    atomic.Int64 // the name of the data
 
 	// receiving is held while the journals of a message are applied, so that none follows startOver.
@@ -44,7 +45,7 @@ type sharer struct {
 	questions map[string]question // of the other servers, by their IDs, until they are answered
 }
 
-func newSharer(cfg Config, client *conn.Client, m *mirror.Mirror) *sharer {
+func newSharer(cfg Config, client *conn.Client, m *mirror.Mirror, walkNow chan<- struct{}) *sharer {
 	return &sharer{
 		id:      cfg.Caller.ID,
 		channel: cfg.Caller.Layout.News(cfg.Caller.Database),
@@ -52,6 +53,7 @@ func newSharer(cfg Config, client *conn.Client, m *mirror.Mirror) *sharer {
 		mirror:  m,
 		logger:  cfg.Logger,
 		sendNow: make(chan struct{}, 1),
+		walkNow: walkNow,
 		sentAt:  time.Now(),
 	}
 }
@@ -264,7 +266,10 @@ func (s *sharer) noteSender(sender string, m message) {
 		return
 	}
 
-	isNew := s.roster.hear(sender, m.Answers[s.id])
+	isNew, hasGap := s.roster.hear(sender, m.Number, m.Answers[s.id])
+	if hasGap {
+		timing.Notify(s.walkNow)
+	}
 	if m.Question.Number != 0 {
 		if s.questions == nil {
 			s.questions = map[string]question{}

@@ -108,9 +108,21 @@ func TestNameTellsTheServersDataFromAnother(t *testing.T) {
 	}
 }
 
+func TestRosterNoticesMissingMessages(t *testing.T) {
+	var r roster
+	var gaps []bool
+	for _, number := range []uint64{1, 2, 4, 5} {
+		_, hasGap := r.hear("peer", number, 0)
+		gaps = append(gaps, hasGap)
+	}
+	if want := []bool{false, false, true, false}; !slices.Equal(gaps, want) {
+		t.Errorf("got the gaps %v, want %v", gaps, want)
+	}
+}
+
 func TestRosterOutlastsAnOutage(t *testing.T) {
 	var r roster
-	r.hear("peer", 0)
+	r.hear("peer", 1, 0)
 	r.hearItself()
 	r.advance(time.Hour)
 	if len(r.ids()) != 1 || !r.hearsItself() {
