@@ -506,6 +506,24 @@ func TestRedisModeClusterKeepsItsNameIfTheMasterWithTheNameIsFlushed(t *testing.
 	}
 }
 
+// Data without the key is what a release that gave no names has left.
+func TestRedisModeRestoresIntoASnapshotFromBeforeTheDataHadAName(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	for _, command := range [][]any{{"SAVE"}, {"PING"}} {
+		earlier := testserver.StartRedisMode(t, r.URL())
+		earlier.Dial().MustDo("SEM.DELETE", "oldest")
+		earlier.Dial().Want("OK", "SEM.CREATE", "oldest", 1)
+		earlier.Stop()
+		r.MustDo(t, "DEL", "sem::birth")
+		r.MustDo(t, command...)
+	}
+
+	lock := newHeldLock(t, r.URL())
+	noError(t, r.Restart())
+	lock.handOver()
+}
+
 func TestRedisModeKeepsItsCopyIfOnlyTheNameChanges(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)

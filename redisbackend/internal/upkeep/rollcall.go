@@ -51,7 +51,7 @@ func (k *Keeper) OnCheck(ctx context.Context, check *conn.Check) error {
 		return err
 	}
 	if origin != otherData {
-		k.sharer.data.Store(k.name.current)
+		k.sharer.data.Store(k.name.current.name)
 	}
 	if !mustJoin && origin == sameData {
 		return nil
@@ -81,7 +81,7 @@ func (k *Keeper) join(ctx context.Context, check *conn.Check, origin origin) err
 	}
 	if origin == otherData {
 		k.Logger.Error("Redis has other data than before, so the server drops its copy and uses that data; check that --redis leads to the right one",
-			"url", k.Redis.Target.String(), "born", time.UnixMicro(k.name.current))
+			"url", k.Redis.Target.String(), "born", time.UnixMicro(k.name.current.name))
 	} else if check.LacksOwn {
 		k.Logger.Error("Redis has lost acknowledged writes; requests wait until the servers have restored them; "+
 			"to flush Redis on purpose, stop all servers first, or use --redis-no-restore in tests", "url", k.Redis.Target.String())
@@ -91,7 +91,7 @@ func (k *Keeper) join(ctx context.Context, check *conn.Check, origin origin) err
 		k.joins.Add(1)
 		if origin == otherData {
 			k.isWhole.Store(false)
-			k.sharer.startOver(k.name.current)
+			k.sharer.startOver(k.name.current.name)
 		}
 
 		join := k.describeJoin(check, origin)
@@ -123,7 +123,7 @@ func (k *Keeper) describeJoin(check *conn.Check, origin origin) script.Join {
 	}
 
 	// A new server cannot tell an empty Redis from one that has just lost everything. So the others get time to say so.
-	age := time.Duration(check.Stamp-k.name.current) * time.Microsecond
+	age := time.Duration(check.Stamp-k.name.current.name) * time.Microsecond
 	wait := min(max(0, timing.RollCall-age), timing.RollCall)
 	return script.Join{StartsOver: origin == emptied || (check.IsFirst && wait > 0), Wait: wait}
 }

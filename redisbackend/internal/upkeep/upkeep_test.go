@@ -101,9 +101,26 @@ func TestNameTellsTheServersDataFromAnother(t *testing.T) {
 			r.MustDo(t, "SET", "sem::birth", step.stored)
 		}
 		got, err := d.check(t.Context(), step.now, true)
-		stored, _ := registry.Client.Get(t.Context(), "sem::birth").Int64()
-		if err != nil || got != step.want || d.founded != step.founded || stored != d.current {
-			t.Errorf("%s: got origin %d, the error %v and %+v, and Redis has the name %d", step.what, got, err, d, stored)
+		stored := registry.Client.Get(t.Context(), "sem::birth").Val()
+		if err != nil || got != step.want || d.founded != step.founded || stored != d.current.String() {
+			t.Errorf("%s: got origin %d, the error %v and %+v, and Redis has the name %s", step.what, got, err, d, stored)
+		}
+	}
+}
+
+func TestLaterServerKnowsTheEarlierNames(t *testing.T) {
+	r, registry := newRegistry(t)
+	earlier := dataName{registry: registry}
+	later := dataName{registry: registry}
+	for i, step := range []struct {
+		server *dataName
+		stored string // empty to keep the value
+	}{{&earlier, "100"}, {&earlier, "250"}, {&later, ""}, {&later, "100"}} {
+		if step.stored != "" {
+			r.MustDo(t, "SET", "sem::birth", step.stored)
+		}
+		if got, err := step.server.check(t.Context(), int64(200+100*i), true); got != sameData || err != nil {
+			t.Fatalf("step %d: got origin %d and the error %v, want the same data", i, got, err)
 		}
 	}
 }
