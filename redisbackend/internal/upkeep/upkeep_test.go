@@ -102,7 +102,7 @@ func TestNameTellsTheServersDataFromAnother(t *testing.T) {
 		}
 		got, err := d.check(t.Context(), step.now, true)
 		stored := registry.Client.Get(t.Context(), "sem::birth").Val()
-		if err != nil || got != step.want || d.founded != step.founded || stored != d.current.String() {
+		if err != nil || got != step.want || d.founded != step.founded || parseLineage(stored).name != d.current.name {
 			t.Errorf("%s: got origin %d, the error %v and %+v, and Redis has the name %s", step.what, got, err, d, stored)
 		}
 	}
