@@ -91,6 +91,20 @@ func TestOutdatedCopyShortensNoLeaseAndYieldsToTheRecords(t *testing.T) {
 	}
 }
 
+func TestWaiterOfAnotherServerOutlivesTheState(t *testing.T) {
+	a, b := setup(t, 1)
+	a.want("x@0", acquire("x"))
+	b.want("Queued", wait("first"))
+	known := a.read()
+
+	a.raw("DEL", "k:meta")
+	a.mend(known)
+	a.want("Queued 1", wait("second"), release("x"))
+	b.want("!first@0")
+	a.wantQueue("second")
+	a.checkKeys()
+}
+
 func TestLostKeyLeavesTheQueueAndTheListAlone(t *testing.T) {
 	a, b := setup(t, 3)
 	a.want("x@0 y@1", acquire("x"), acquire("y"))

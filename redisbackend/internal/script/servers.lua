@@ -77,11 +77,11 @@ local function events(server)
   return list
 end
 
-function Servers.load()
+function Servers.load(is_restore)
   Servers.congested = false
   cache = {}
   Servers.in_use = Sem.queue_due_at > 0 or not Sem.exists
-  if not Sem.is_stored() and redis.call('HLEN', Keys.servers) > 0 then
+  if not Sem.is_stored() and not is_restore and redis.call('HLEN', Keys.servers) > 0 then
     Keys.write('UNLINK', Keys.servers) -- Keys.meta was deleted, and the waiters are lost with it
   end
 end
