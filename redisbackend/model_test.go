@@ -145,8 +145,12 @@ func (w *world) must(err error) {
 func (w *world) expect(what string, got, want any) {
 	w.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		w.Fatalf("%s differs from the model:\ngot  %v\nwant %v\nafter\n%s", what, got, want, strings.Join(w.history[max(0, len(w.history)-120):], "\n"))
+		w.Fatalf("%s differs from the model:\ngot  %v\nwant %v\nafter\n%s", what, got, want, w.recentHistory())
 	}
+}
+
+func (w *world) recentHistory() string {
+	return strings.Join(w.history[max(0, len(w.history)-120):], "\n")
 }
 
 func (w *world) crashDuringRestore() {
@@ -190,8 +194,12 @@ func (w *world) withDeadServer(lose func(*world)) {
 
 	// The others get its messages in order, and the size of this grant shows when they have the last one.
 	w.ask(dead, semaphore.Acquire{Key: "last", Holder: "h", Permits: 1, Create: true, Capacity: 1, Label: strings.Repeat("x", 111)})
-	testutil.Until(w, "all servers know the same grants", func() bool {
-		return w.servers[0].UsedMemory() == w.servers[1].UsedMemory() && w.servers[1].UsedMemory() == w.servers[2].UsedMemory()
+	testutil.Await(w, func() error {
+		sizes := [...]int64{w.servers[0].UsedMemory(), w.servers[1].UsedMemory(), w.servers[2].UsedMemory()}
+		if sizes[0] != sizes[1] || sizes[1] != sizes[2] {
+			return fmt.Errorf("the copies have the sizes %v after\n%s", sizes, w.recentHistory())
+		}
+		return nil
 	})
 	w.links[dead].Shut()
 	w.servers[dead].Halt()

@@ -43,6 +43,8 @@ func (k *Keeper) runWalks(ctx context.Context) {
 		delay := k.WalkEvery - time.Since(began)%k.WalkEvery
 		if !k.isWhole.Load() || k.hasRestored.Load() {
 			delay = timing.Retry
+		} else if err != nil {
+			delay = min(delay, timing.HealthCheck) // the copy may still lack what a missing message had
 		}
 		if !timing.Sleep(ctx, delay, k.walkNow) {
 			return
