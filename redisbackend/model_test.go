@@ -183,6 +183,7 @@ func (w *world) withLateServer(lose func(*world)) {
 
 	w.compareAt((late + 1) % len(w.servers))
 	w.links[late].Restore()
+	w.awaitSameCopies()
 }
 
 // withDeadServer kills a server that the others have heard, and replaces it after the loss.
@@ -194,13 +195,7 @@ func (w *world) withDeadServer(lose func(*world)) {
 
 	// The others get its messages in order, and the size of this grant shows when they have the last one.
 	w.ask(dead, semaphore.Acquire{Key: "last", Holder: "h", Permits: 1, Create: true, Capacity: 1, Label: strings.Repeat("x", 111)})
-	testutil.Await(w, func() error {
-		sizes := [...]int64{w.servers[0].UsedMemory(), w.servers[1].UsedMemory(), w.servers[2].UsedMemory()}
-		if sizes[0] != sizes[1] || sizes[1] != sizes[2] {
-			return fmt.Errorf("the copies have the sizes %v after\n%s", sizes, w.recentHistory())
-		}
-		return nil
-	})
+	w.awaitSameCopies()
 	w.links[dead].Shut()
 	w.servers[dead].Halt()
 	w.servers[dead].Close()
@@ -211,6 +206,16 @@ func (w *world) withDeadServer(lose func(*world)) {
 	w.expect("the release of the last grant", w.ask(survivor, semaphore.Release{Key: "last", Holder: "h"}).Value, 1)
 	w.links[dead].Restore()
 	w.start(dead)
+}
+
+func (w *world) awaitSameCopies() {
+	testutil.Await(w, func() error {
+		sizes := [...]int64{w.servers[0].UsedMemory(), w.servers[1].UsedMemory(), w.servers[2].UsedMemory()}
+		if sizes[0] != sizes[1] || sizes[1] != sizes[2] {
+			return fmt.Errorf("the copies have the sizes %v after\n%s", sizes, w.recentHistory())
+		}
+		return nil
+	})
 }
 
 func (w *world) loseKeys() {

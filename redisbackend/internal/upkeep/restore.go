@@ -56,12 +56,8 @@ func (k *Keeper) runRestores(ctx context.Context) {
 			continue
 		}
 		k.reportRestore(t)
-
-		// The other servers may have restored more than this one knew. And raw clients get no permit until a call has filled
-		// the List again.
 		if t.isLoss {
-			k.hasRestored.Store(true)
-			timing.Notify(k.walkNow)
+			k.walkAfterRestore()
 		}
 		t = tally{}
 	}

@@ -34,9 +34,12 @@ func (k *Keeper) OnCheck(ctx context.Context, check *conn.Check) error {
 	if k.NoRestore {
 		return nil
 	}
-	if check.HasOpened && check.IsLoss && check.Absent > 0 {
-		k.Logger.Warn("requests go on without some servers, which have not helped to restore the data in time; "+
-			"their last grants may be missing", "servers", check.Absent)
+	if check.HasOpened && check.IsLoss {
+		k.walkAfterRestore() // a walk before now may have missed what a late server has restored
+		if check.Absent > 0 {
+			k.Logger.Warn("requests go on without some servers, which have not helped to restore the data in time; "+
+				"their last grants may be missing", "servers", check.Absent)
+		}
 	}
 
 	mustJoin := check.LacksOwn || check.IsCalled

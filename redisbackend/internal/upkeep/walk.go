@@ -52,6 +52,13 @@ func (k *Keeper) runWalks(ctx context.Context) {
 	}
 }
 
+// walkAfterRestore starts a walk, because the other servers may have restored more than this one knew. And raw clients get
+// no permit until a call has filled the List again.
+func (k *Keeper) walkAfterRestore() {
+	k.hasRestored.Store(true)
+	timing.Notify(k.walkNow)
+}
+
 // readAll is the first walk. Until it has ended, the server protects little. So it makes no pauses.
 func (k *Keeper) readAll(ctx context.Context) error {
 	k.sharer.greet(ctx)
