@@ -101,6 +101,9 @@ type Loss struct {
 // Overtaken returns the running grants that no restore puts back, although they may not have ended. Redis has never had
 // them, and has made a later grant since, as the other side of a partition does.
 func (m *Mirror) Overtaken(name string, stored script.State, loss Loss) []script.Sighting {
+	if loss.Founded > loss.GapAfter {
+		return nil // the restore into such data keeps the grants, or reports them
+	}
 	if loss.GapAfter >= loss.GapUntil || stored.LastToken() <= loss.GapUntil || stored.AwaitsRestore() {
 		return nil
 	}
