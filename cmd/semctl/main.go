@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/signal"
 	"slices"
@@ -31,9 +32,14 @@ func main() {
 	root.PersistentPreRunE = func(*cobra.Command, []string) error { return rejectRepeatedFlags(root, os.Args[1:]) }
 
 	cmd, err := root.ExecuteC()
-	if err != nil {
-		os.Exit(reportError(&a.out, cmd, err))
+	if err == nil {
+		return
 	}
+	status := reportError(&a.out, cmd, err)
+	if errors.Is(err, errInterrupted) {
+		dieOfCtrlC()
+	}
+	os.Exit(status)
 }
 
 func newRootCommand(a *app) *cobra.Command {

@@ -18,4 +18,6 @@ func newRunCommand(*app) *cobra.Command {
 	}
 }
 
+func dieOfCtrlC() {}
+
 func newWatchdogCommand() *cobra.Command { return &cobra.Command{Use: "__watchdog", Hidden: true} }

@@ -89,8 +89,8 @@ func TestSemctlReportOfLeftoversDoesNotSuspendIt(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)
 	term := s.shell()
-	term.Enter(`stty tostop; semctl run --sem jobs --grace 500ms -- sh -c 'trap "" TERM; sleep 300 &'; echo result $?`)
-	term.Await("the command exited", "result 0")
+	term.Enter(`stty tostop; semctl run --sem jobs --grace 500ms -- sh -c 'trap "" TERM; sleep 300 & exit 3'; echo result $?`)
+	term.Await("the command exited", "result 3")
 	s.wantIdle()
 }
 
@@ -103,6 +103,41 @@ func TestSemctlCtrlCEndsWaitForLeftover(t *testing.T) {
 	term.Press("C-c")
 	term.Await("[130]")
 	s.wantIdle()
+}
+
+func TestSemctlCtrlCEndsTheScriptToo(t *testing.T) {
+	t.Parallel()
+	const sleeper = ` -- sh -c 'echo began; exec sleep 300'`
+	for name, tt := range map[string]struct{ shell, line, began string }{
+		"the job has the terminal": {"bash", "semctl run --sem free --capacity 1" + sleeper, "began"},
+		"in sh":                    {"sh", "semctl run --sem free --capacity 1" + sleeper, "began"},
+		"semctl has the terminal":  {"bash", "semctl run --sem free --capacity 1" + sleeper + " </dev/null", "began"},
+		"in the queue":             {"bash", "semctl run --sem jobs -- true", "position 1"},
+		"waiting for a leftover":   {"bash", "semctl run --sem free --capacity 1 -- sh -c 'sleep 300 &'", "waiting for process"},
+		"another command":          {"bash", "semctl delete jobs", "Really delete"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startJobServer(t)
+			s.occupy()
+			s.do("SEM.CREATE", "free", 1)
+			term := s.shell()
+			term.Enter(tt.shell + " " + tempFile(t, tt.line+"\nexit 9"))
+			term.Await(tt.began)
+
+			term.Press("C-c")
+
+			term.Await("[130]")
+			s.on("free").wantIdle()
+		})
+	}
+}
+
+func TestSemctlRelaysNoSIGINTOfItsOwn(t *testing.T) {
+	t.Parallel()
+	term := startJobServer(t).shell()
+	term.Enter("sh " + tempFile(t, "semctl run --sem jobs --signal INT --time-limit 1s -- sleep 300\nexit 9"))
+	term.Await("[9]")
 }
 
 func TestSemctlConfirmationPrompt(t *testing.T) {

@@ -42,7 +42,7 @@ func (e *AcquireError) Unwrap() error { return e.Err }
 func (r *Runner) acquire() (held claims, status int, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	start := time.Now()
-	sig := interruptible(r.signals, cancel, func() {
+	sig := r.interruptible(cancel, func() {
 		held, err = r.acquireInOrder(ctx, start)
 
 		// An outage that other jobs survive must not fail this one, just because it had one of its permits

@@ -113,7 +113,7 @@ func (r *Runner) finish(e *ending) {
 	// Discard the signals that are already pending. They were meant for the job, and must not interrupt the
 	// releases.
 	for len(r.signals) > 0 {
-		<-r.signals
+		r.ctrlC.note(<-r.signals)
 	}
 
 	e.start()
@@ -122,7 +122,7 @@ func (r *Runner) finish(e *ending) {
 		e.cancel()
 		_ = r.client.Close()
 	}
-	interruptible(r.signals, abort, e.running.Wait)
+	r.interruptible(abort, e.running.Wait)
 }
 
 // endAll is like claims.end, but a signal can interrupt it; see finish.

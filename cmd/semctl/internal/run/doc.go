@@ -11,20 +11,17 @@
 //
 // Each permit has its own timeline, because the leases can differ. The job follows the one that is furthest along.
 //
-// A claim (claim.go) is the request for one permit, and a guard (guard.go) follows its lease while the job runs.
+// A claim (claim.go) is the request for one permit, and a guard (guard.go) follows its lease while the job runs. The
+// enforcer (enforcer.go) sends both signals, at the times that deadline.go computes. The supervisor (supervisor.go) takes
+// the job through its states. Neither blocks on the network or on stderr.
 //
-// The supervisor (supervisor.go) sends both signals, at the times that deadline.go computes. It never blocks on
-// the network or on stderr.
-//
-// A signal for semctl stops the job in the way of systemd's KillMode=mixed. The command gets the signal (job.go). When
-// it has exited, the other processes get the stop signal, and SIGKILL after the grace period. A scope (scope.go) finds
-// those processes in /proc, because few users may create a cgroup.
-//
-// A job may start a service, so what happens to a process depends on how the command has ended:
+// A scope (scope.go) finds the job's processes in /proc, because few users may create a cgroup. A job may start a service,
+// so what happens to a process depends on how the command has ended:
 //
 //	process                                 success    failure    killed
-//	in the command's process group          watched    stopped    stopped
-//	in the group of a timeout(1)            watched    stopped    stopped
+//	in the command's process group          awaited    stopped    stopped
+//	in the group of a timeout(1)            awaited    stopped    stopped
+//	in either, but a daemon (leftovers.go)  stays      stays      stopped
 //	in another group                        stays      stopped    stopped
 //	in another group, and set-user-ID       stays      stays      stopped
 //	in another session                      stays      stays      stopped
@@ -35,14 +32,10 @@
 // processes have a second to detach. "Another user's" means that semctl may not signal the process. The permits are
 // released when the stopped and the awaited processes have exited. The processes that stay run on without a permit.
 //
-// The watched processes keep the permits while any of them works (leftovers.go). A signal for semctl or the end of a
-// permit stops them all. Once they are idle, only those in the command's group are stopped, and the permits are released
-// at most zombieTimeout after SIGKILL.
-//
 // The supervisor cannot act if semctl is stopped or killed, so a second process backs it up. This watchdog
 // (watchdog.go) kills the job when semctl dies. It also kills a job that is still running halfway through the
 // lead.
 //
-// A service is a job that needs its permits only while it starts. When its probe (probe.go) succeeds, the supervisor drops
+// A service is a job that needs its permits only while it starts. When its probe (probe.go) succeeds, the enforcer drops
 // the guards, and the Runner releases the permits and disconnects. From then on, semctl is only the service's parent.
 package run

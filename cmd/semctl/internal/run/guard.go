@@ -10,6 +10,9 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
+// warnAfter is how long renewals or a release must fail before semctl reports it. A leader election takes less.
+const warnAfter = 2 * time.Second
+
 // guard follows the lease of one permit.
 type guard struct {
 	*claim

@@ -17,9 +17,7 @@ func processTable() map[int]process { return nil }
 
 func readProcess(int) (p process, exists bool) { return process{}, false }
 
-func bytesMoved(int) int64 { return 0 }
-
-func inputEnded(int) bool { return false }
+func (*scope) separateDaemons(all []process) (others, daemons []process) { return all, nil }
 
 func isSetUID(int) bool { return false }
 

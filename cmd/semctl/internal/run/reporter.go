@@ -164,6 +164,23 @@ func (r *reporter) started(p *client.Permit, pid int) {
 	r.emit(e)
 }
 
+// waitingFor announces the wait for the leftovers.
+func (r *reporter) waitingFor(leftovers []process, limit time.Duration) {
+	const shown = 3
+	oldest := leftovers[0]
+	names := oldest.String()
+	for _, p := range leftovers[1:min(shown, len(leftovers))] {
+		names += ", " + p.String()
+	}
+	if len(leftovers) > shown {
+		names += fmt.Sprintf(" and %d more", len(leftovers)-shown)
+	}
+
+	e := event{Event: "working", PID: oldest.pid, Command: termtext.Bytes(oldest.name), RemainingMS: limit.Milliseconds()}
+	r.printf(e, "the command exited with status 0; waiting for process %s for up to %s (if that is only a helper, use --stop-leftovers)",
+		names, termtext.FormatDuration(limit))
+}
+
 // lost reports the loss of the permit, at most once. It ignores any other error.
 func (r *reporter) lost(err error) {
 	lost, ok := errors.AsType[*client.LostError](err)

@@ -21,7 +21,7 @@ import (
 // Exit statuses that replace the job's own.
 const (
 	StatusLost      = 76  // the job was stopped because its permit ended
-	StatusNotReady  = 124 // the service was stopped because it was not ready in time; as in timeout(1)
+	StatusTimedOut  = 124 // the job was stopped because it did not end, or get ready, in time; as in timeout(1)
 	StatusCannotRun = 126 // as in shells
 	StatusNotFound  = 127 // as in shells
 )
@@ -47,6 +47,9 @@ type Config struct {
 	Takeover bool            // Options has Takeover, so another process may have worked under the same grant
 	AtLeast  time.Duration   // minimum time to hold the permits, counted from the last grant
 
+	TimeLimit     time.Duration // for the command and its leftovers together; 0 limits only the leftovers
+	StopLeftovers bool          // the leftovers of a success are helpers, so stop them instead of waiting
+
 	// UntilReady, if not nil, makes the job a service, which holds the permits only until this probe succeeds.
 	UntilReady   *Probe
 	ReadyTimeout time.Duration // the service is stopped if it is not ready this long after its start
@@ -70,6 +73,7 @@ type Runner struct {
 	output  *output
 	report  *reporter // for problems of the job as a whole; it names the first semaphore
 	signals chan os.Signal
+	ctrlC   ctrlC
 
 	// The client's goroutines read these two.
 	awaited    atomic.Pointer[claim]     // the claim that is being acquired, or nil
@@ -94,11 +98,12 @@ func New(cfg Config) (*Runner, error) {
 	return r, nil
 }
 
-// Close disconnects and writes pending events.
+// Close disconnects and writes pending events. After Ctrl-C, it ends this process.
 func (r *Runner) Close() {
 	r.disconnect()
 	r.output.close()
 	signal.Stop(r.signals)
+	r.ctrlC.passOn()
 }
 
 // disconnect closes the client. It is idempotent.
@@ -159,7 +164,7 @@ func (r *Runner) checkNotReady() (status int, err error) {
 	var answers bool
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	sig := interruptible(r.signals, cancel, func() { answers = probe.try(ctx) == nil })
+	sig := r.interruptible(cancel, func() { answers = probe.try(ctx) == nil })
 	if sig != 0 {
 		return signalStatus(sig), nil
 	}

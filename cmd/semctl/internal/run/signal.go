@@ -32,7 +32,7 @@ func notifySignals() chan os.Signal {
 
 // interruptible runs work and waits for it to return. If a termination signal arrives first, interruptible calls
 // cancel, still waits for work, and returns that signal. Otherwise it returns 0.
-func interruptible(signals <-chan os.Signal, cancel, work func()) syscall.Signal {
+func (r *Runner) interruptible(cancel, work func()) syscall.Signal {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -42,7 +42,8 @@ func interruptible(signals <-chan os.Signal, cancel, work func()) syscall.Signal
 		select {
 		case <-done:
 			return 0
-		case sig := <-signals:
+		case sig := <-r.signals:
+			r.ctrlC.note(sig)
 			if slices.Contains(terminationSignals(), sig) {
 				cancel()
 				<-done

@@ -11,20 +11,21 @@ import (
 	"github.com/semserver/semserver/internal/testing/testutil"
 )
 
-// This job has no watchdog, which would hide a supervisor that fails to kill it.
-func TestSupervisorKillsJobAtDeadline(t *testing.T) {
+// This job has no watchdog, which would hide an enforcer that fails to kill it.
+func TestEnforcerKillsJobAtDeadline(t *testing.T) {
 	runtime.LockOSThread() // see startJob
 	defer runtime.UnlockOSThread()
-	j, err := startJob("/bin/sh", []string{"sh", "-c", "exec sleep 1000"}, []string{"PATH=/bin:/usr/bin"}, newScope())
-	if err != nil {
-		t.Fatal(err)
-	}
 	output := newOutput(false)
 	defer output.close()
 	report := output.reporter("s")
-	s := &supervisor{Runner: &Runner{cfg: Config{OnLost: Kill}, report: report}, job: j, phase: phaseStop}
+	j, err := startJob("/bin/sh", []string{"sh", "-c", "exec sleep 1000"}, []string{"PATH=/bin:/usr/bin"}, newScope(), report)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := &enforcer{onLost: Kill, job: j, phase: phaseStop}
+	s := &supervisor{Runner: &Runner{}, job: j, enforcer: e}
 
-	s.enforce(&guard{claim: &claim{report: report}, phase: phaseKill})
+	e.enforce(&guard{claim: &claim{report: report}, phase: phaseKill})
 
 	j.signal(syscall.SIGTERM) // ends a job that has survived
 	testutil.Until(t, "the job exits", func() bool {
@@ -36,14 +37,14 @@ func TestSupervisorKillsJobAtDeadline(t *testing.T) {
 	}
 
 	// Neither a late renewal nor a slow death changes the verdict.
-	s.phase = phaseRun
-	j.aliveAt = s.graceEnd.Add(time.Second)
+	e.phase = phaseRun
+	j.aliveAt = e.graceEnd.Add(time.Second)
 	if got := s.exitStatus(); got != StatusLost {
 		t.Errorf("exit status = %d, want %d", got, StatusLost)
 	}
 }
 
-// In these cases, the supervisor has sent the stop signal, and a late renewal has then saved the permit. The machine is
+// In these cases, the enforcer has sent the stop signal, and a late renewal has then saved the permit. The machine is
 // so busy that the supervisor reaps the job long after the grace period.
 func TestExitStatusAfterLateRenewal(t *testing.T) {
 	graceEnd := time.Now().Add(-time.Minute)
@@ -61,7 +62,8 @@ func TestExitStatusAfterLateRenewal(t *testing.T) {
 		"ignores the signal":      {job{aliveAt: afterGrace, status: 5}, 5},
 	} {
 		c.job.exitedAt = time.Now()
-		s := &supervisor{Runner: &Runner{cfg: Config{OnLost: Kill, Signal: syscall.SIGTERM}}, job: &c.job, graceEnd: graceEnd}
+		e := &enforcer{onLost: Kill, signal: syscall.SIGTERM, job: &c.job, graceEnd: graceEnd}
+		s := &supervisor{Runner: &Runner{}, job: &c.job, enforcer: e}
 		if got := s.exitStatus(); got != c.want {
 			t.Errorf("a job that %s: exit status = %d, want %d", name, got, c.want)
 		}

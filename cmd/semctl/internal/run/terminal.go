@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// suspendTimeout is how long semctl waits for the SIGTSTP that it has sent to itself, before it resumes the job.
-// The kernel discards that signal if there is no job-control shell that could continue semctl.
-const suspendTimeout = time.Second
+// ownSignalTimeout is how long semctl waits for a signal that it has sent to itself, which can reach another thread first.
+// The kernel discards SIGTSTP if there is no job-control shell that could continue semctl.
+const ownSignalTimeout = time.Second
 
 // terminal returns a descriptor for the controlling terminal, or stdin if there is none. It prefers /dev/tty,
 // because a password prompt in the job reads from there even if stdin is redirected.
@@ -48,9 +48,39 @@ func passTerminal(from, to int) {
 	if foregroundGroup(terminal()) != from {
 		return
 	}
-	signal.Ignore(syscall.SIGTTOU) // the ioctl would stop a background process
-	defer signal.Reset(syscall.SIGTTOU)
+	signal.Ignore(syscall.SIGTTOU)                              // the ioctl would stop a background process
 	_ = unix.IoctlSetPointerInt(terminal(), unix.TIOCSPGRP, to) // fails only without a terminal
+}
+
+// ctrlC remembers Ctrl-C until the permits are released. semctl must then pass it on, or a script would run its next step.
+type ctrlC struct {
+	received bool // semctl has got SIGINT while it had the terminal
+	missed   bool // only the job has got it, because the job had the terminal
+}
+
+func (c *ctrlC) note(sig os.Signal) {
+	if sig == syscall.SIGINT && inForeground() {
+		c.received = true
+	}
+}
+
+// passOn ends this process if Ctrl-C was pressed. No channel may be subscribed to SIGINT.
+func (c *ctrlC) passOn() {
+	if c.missed {
+		_ = syscall.Kill(0, syscall.SIGINT) // our own group always exists
+	}
+	if c.missed || c.received {
+		DieOfCtrlC()
+	}
+}
+
+// DieOfCtrlC ends this process by SIGINT if it has the terminal. After any exit status, even 130, bash would take Ctrl-C as
+// handled. No channel may be subscribed to SIGINT.
+func DieOfCtrlC() {
+	if inForeground() {
+		_ = syscall.Kill(os.Getpid(), syscall.SIGINT)
+		time.Sleep(ownSignalTimeout)
+	}
 }
 
 // statusWidth returns the width that a status line on stderr may have. It is 0 if stderr is not a terminal, or
@@ -76,7 +106,7 @@ func (j *job) relayStop() {
 	if j.suspended() {
 		// semctl has sent itself SIGTSTP, but is still running. Either the signal has yet to take effect, or the
 		// kernel has discarded it.
-		if time.Since(j.suspendedAt) > suspendTimeout {
+		if time.Since(j.suspendedAt) > ownSignalTimeout {
 			j.resume()
 		}
 		return

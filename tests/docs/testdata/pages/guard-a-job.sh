@@ -17,8 +17,8 @@ check_crontab() {
 
   # A job that hangs is stopped, and cron has something to mail.
   semctl --password-file root/etc/semserver-password delete daily-report --force --yes
-  job=${job/ 2h / 0.1s }
-  env --ignore-environment "${variables[@]}" sh -c "${job/report.sh/sleep 30} || true" |& matches 'sending signal TERM'
+  job=${job/ 2h / 100ms }
+  env --ignore-environment "${variables[@]}" sh -c "${job/report.sh/sleep 30} || true" |& matches 'reached its time limit'
   restart_server
 }
 
@@ -29,7 +29,7 @@ check_backup() {
   printf '#!/bin/sh\necho rows\n' >dump
   chmod +x dump
   echo 'gzip() { sleep 2; command gzip; }; exec > >(tee log) 2>&1' >prelude
-  BASH_ENV=prelude semctl run --sem backup --capacity 1 -- timeout --foreground 1m bash backup.sh
+  BASH_ENV=prelude semctl run --sem backup --capacity 1 --time-limit 1m -- bash backup.sh
   gunzip <dump.gz | matches '^rows$'
 }
 
