@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os/signal"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,7 +49,8 @@ Retry-After. If semserver is unavailable, the answer is 503.
 
 A request's cost is refunded to the budget if the request does not reach the
 upstream, or gets a 4xx. With --cost-from-usage, it is also refunded after a
-5xx, and for every request that is not a POST or a WebSocket.
+5xx, and for every request that is not a POST. A call that is cut off or streams
+without a usage costs at least the size of its text. WebSockets are refused.
 
 Callers that can set the headers named by --group-header, --priority-header and
 --cost-header can invent groups, and choose their own priority and cost.
@@ -58,6 +60,10 @@ At SIGTERM, the proxy accepts no more requests, and lets the others finish.`
 // minHangUpTimeout is how long a request may outlive its caller. It is far above the time of a slow request, because giving up
 // can exceed the limit. Without any timeout, requests that hang in the upstream would take all permits for good.
 const minHangUpTimeout = 15 * time.Minute
+
+// usageTimeout is short, because a model works on meanwhile. Many callers leave at the last word of an answer, and the usage
+// follows that at once.
+const usageTimeout = time.Second
 
 type proxyOptions struct {
 	config        proxy.Config // the fields that flags set directly; proxyConfig adds the others
@@ -193,6 +199,9 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 		return errors.New("--group-hash requires --group-header")
 	case !headers.HashGroup && carriesCredentials(headers.Group):
 		return fmt.Errorf("--group-header %s requires --group-hash, or the list of groups would reveal the credentials", headers.Group)
+	case !given("group-hash") && secretName.MatchString(headers.Group):
+		return fmt.Errorf("--group-header %s may hold a secret, which the list of groups would reveal; "+
+			"add --group-hash, or --group-hash=false if it holds none", headers.Group)
 	case opts.pauseOn429 == "group" && !opts.hasGroups():
 		return errors.New("--pause-on-429 group requires --group-header or --group")
 	case opts.pauseOn429 == "off" && given("max-pause"):
@@ -213,8 +222,12 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 	return err
 }
 
-// carriesCredentials reports whether the values of a header are secret. They must not become the names of groups, which
-// anyone with read access can list.
+// secretName matches the names of headers whose values are probably secret.
+var secretName = regexp.MustCompile(
+	`(?i)keys?([-_\d]|$)|auth$|authorization|authentication|token|secret|passw|credential|cookie|session|signature|bearer|jwt`)
+
+// carriesCredentials reports whether the values of a header are certainly secret. They must not become the names of groups,
+// which anyone with read access can list.
 func carriesCredentials(header string) bool {
 	return slices.Contains([]string{"Api-Key", "Authorization", "Cookie", "Proxy-Authorization", "X-Api-Key", "X-Goog-Api-Key"}, header)
 }
@@ -274,6 +287,7 @@ func (opts *proxyOptions) proxyConfig(c *client.Client, logger *slog.Logger) (pr
 	config.Logger = logger
 	config.FailsOpen = opts.failsOpen()
 	config.HangUpTimeout = opts.hangUpTimeout()
+	config.UsageTimeout = usageTimeout
 	config.KeepHost = opts.keepsHost()
 	config.FileLimit = startup.FileLimit()
 

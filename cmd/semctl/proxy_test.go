@@ -2,8 +2,11 @@ package main
 
 import (
 	"net/url"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/spf13/cobra"
 )
 
 func TestReachesListener(t *testing.T) {
@@ -58,6 +61,33 @@ func TestRequestOutlivesItsCallerByAtLeast15Minutes(t *testing.T) {
 		opts.config.CallerTimeout = test.callerTimeout
 		if got := opts.hangUpTimeout(); got != test.want {
 			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
+
+func TestHeaderThatSuggestsASecretNeedsAChoice(t *testing.T) {
+	for args, accepted := range map[string]bool{
+		"Apikey":                          false,
+		"Ocp-Apim-Subscription-Key":       false,
+		"X_Api_Key_V2":                    false,
+		"X-Auth-Token":                    false,
+		"X-Auth":                          false,
+		"X-Client-Secret":                 false,
+		"X-Tenant-Key":                    false,
+		"X-Tenant-Key --group-hash":       true,
+		"X-Tenant-Key --group-hash=false": true,
+		"X-Tenant":                        true,
+		"X-Auth-Request-User":             true,
+		"X-Keycloak-Realm":                true,
+	} {
+		var opts proxyOptions
+		cmd := &cobra.Command{}
+		opts.defineFlags(newApp(), cmd)
+		if err := cmd.ParseFlags(strings.Fields("--upstream http://app --sem s --group-header " + args)); err != nil {
+			t.Fatal(err)
+		}
+		if err := opts.validate(cmd); (err == nil) != accepted {
+			t.Errorf("%s: got the error %v", args, err)
 		}
 	}
 }

@@ -1,16 +1,12 @@
 package proxy
 
 import (
-	"bytes"
 	"hash/maphash"
 	"io"
-	"net"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/semserver/semserver/cmd/semctl/internal/usage"
@@ -18,7 +14,7 @@ import (
 
 const (
 	// rejectionMemory is how long the proxy does not ask a model that has rejected the option. It must try again some time,
-	// because the 400 may have had another cause, and the streams are not charged in full meanwhile.
+	// because the 400 may have had another cause, and the streams are charged only by their size meanwhile.
 	rejectionMemory = 10 * time.Minute
 
 	// maxModels limits the memory of a modelRecord, because callers choose the names.
@@ -43,65 +39,39 @@ func isSigned(r *http.Request) bool {
 	return strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-")
 }
 
-// sendCompletion sends a request for an OpenAI completion. If that streams, it asks for the usage on the caller's behalf.
+// sendCompletion sends a request for an OpenAI completion. If that streams, and there is memory for its body, it asks for
+// the usage on the caller's behalf.
 func (s *sender) sendCompletion(r *http.Request, body *bodyCopy) (*http.Response, error) {
-	buffer := s.buffers.Get()
-	start, isWhole, err := body.readAhead(buffer)
-	s.buffers.Put(buffer)
+	whole, err := body.readWhole()
 	if err != nil {
 		return nil, err
 	}
-	if !beginsObject(start) {
+
+	edited, model := usage.Ask(whole)
+	id := s.models.id(r.URL.Path, model)
+	if edited == nil || s.models.rejects(id) {
 		return s.send(r, body, s.pool.RoundTrip)
 	}
 
-	// The transport reads the body, and so calls allow, on its own goroutine.
-	var asked atomic.Pointer[completionID]
-	allow := func(request usage.Request) bool {
-		id := completionID{model: s.models.id(r.URL.Path, request.Model)}
-		id.body = s.bodies.id(r.URL.Path, strconv.FormatUint(request.Digest, 16))
-		isRetry := !isWhole && s.bodies.rejects(id.body) && !s.models.accepts(id.model)
-		if asked.Load() == nil && !s.models.rejects(id.model) && !isRetry {
-			asked.Store(&id)
-		}
-		return asked.Load() != nil
-	}
-
-	// The length comes first, but only the end of a body decides the edit. So edit a whole body once for a trial. Give any
-	// other one room for the option, which spaces fill if it is not needed.
-	length := r.ContentLength + int64(usage.MaxGrowth)
-	if isWhole {
-		length, _ = io.Copy(io.Discard, usage.Ask(&start, 0, allow)) // memory cannot fail
-		if asked.Load() == nil {
-			return s.send(r, body, s.pool.RoundTrip)
-		}
-		body.keepUntilDropped()
-	}
-	if r.ContentLength < 0 {
-		length = r.ContentLength
-	}
-
+	// This reads nothing from the copy, which therefore lasts until the response.
 	resp, err := s.send(r, body, func(out *http.Request) (*http.Response, error) {
-		out.Body = io.NopCloser(usage.Ask(out.Body, length, allow))
-		out.ContentLength = length
+		out.Body = io.NopCloser(new(slices.Clone(edited)))
+		out.ContentLength = 0
+		for _, piece := range edited {
+			out.ContentLength += int64(len(piece))
+		}
 		return s.pool.RoundTrip(out)
 	})
-	id := asked.Load()
-	if err != nil || id == nil {
-		return resp, err
+	if err != nil {
+		return nil, err
 	}
 
-	isRejected := resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusUnprocessableEntity
-	if isRejected && isWhole {
+	switch resp.StatusCode {
+	case http.StatusBadRequest, http.StatusUnprocessableEntity:
 		_ = resp.Body.Close() // the next response takes its place
-		return s.sendWithoutOption(r, body, id.model)
-	}
-	if isRejected {
-		// Only the caller can repeat this body. Its retry proves nothing about the model, because the headers may differ.
-		s.bodies.noteRejection(id.body)
-	}
-	if isStream(resp) {
-		s.models.noteAcceptance(id.model)
+		return s.sendWithoutOption(r, body, id)
+	case http.StatusOK:
+		s.models.noteAcceptance(id)
 		exchangeOf(r).meter.askedForUsage = true
 	}
 	return resp, nil
@@ -112,22 +82,11 @@ func (s *sender) sendWithoutOption(r *http.Request, body *bodyCopy, id modelID) 
 	exchangeOf(r).meter.connected.Store(false) // a rejected request costs nothing
 
 	resp, err := s.sendAgain(r, body)
-	if err == nil && isStream(resp) {
+	if err == nil && resp.StatusCode == http.StatusOK {
 		s.models.noteRejection(id)
-		s.warnings.Warn("the upstream rejects stream_options.include_usage, so a stream that reports no usage costs its estimate")
+		s.warnings.Warn("the upstream rejects stream_options.include_usage, so a stream that reports no usage is charged by the size of its text")
 	}
 	return resp, err
-}
-
-// beginsObject reports whether a body can be a JSON object. It is not if the caller has compressed it.
-func beginsObject(body net.Buffers) bool {
-	i := slices.IndexFunc(body, func(block []byte) bool { return len(bytes.TrimSpace(block)) > 0 })
-	return i >= 0 && bytes.TrimSpace(body[i])[0] == '{'
-}
-
-// isStream reports whether a response is a successful stream of events.
-func isStream(resp *http.Response) bool {
-	return resp.StatusCode == http.StatusOK && usage.IsStream(resp.Header.Get("Content-Type"))
 }
 
 // hideUsage removes the chunk from a response that the proxy has asked for, and its caller has not.
@@ -150,25 +109,19 @@ func hideUsage(resp *http.Response) {
 // modelID is the hash of a model's name and of its path, where Azure has the name.
 type modelID uint64
 
-// completionID has the keys of a request in sender.models and sender.bodies.
-type completionID struct{ model, body modelID }
-
 // modelRecord remembers which models reject the option. One upstream can serve the models of several vendors, and one caller's
 // choice must not stop the charging of all others. It is safe for concurrent use.
 type modelRecord struct {
 	seed maphash.Seed
 
-	mu       sync.Mutex
-	verdicts map[modelID]verdict // at most maxModels
-}
-
-type verdict struct {
-	accepted   bool      // at least once; a later rejection is then about that request, and not about the model
-	rejectedAt time.Time // zero if accepted is set
+	// rejectedAt has at most maxModels. The zero time means that the model has accepted the option. A later rejection is
+	// then about that request, and not about the model.
+	mu         sync.Mutex
+	rejectedAt map[modelID]time.Time
 }
 
 func newModelRecord() *modelRecord {
-	return &modelRecord{seed: maphash.MakeSeed(), verdicts: map[modelID]verdict{}}
+	return &modelRecord{seed: maphash.MakeSeed(), rejectedAt: map[modelID]time.Time{}}
 }
 
 func (m *modelRecord) id(path, model string) modelID {
@@ -178,29 +131,23 @@ func (m *modelRecord) id(path, model string) modelID {
 func (m *modelRecord) rejects(id modelID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return time.Since(m.verdicts[id].rejectedAt) < rejectionMemory
+	return time.Since(m.rejectedAt[id]) < rejectionMemory
 }
 
-func (m *modelRecord) accepts(id modelID) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.verdicts[id].accepted
-}
+func (m *modelRecord) noteAcceptance(id modelID) { m.note(id, time.Time{}) }
 
-func (m *modelRecord) noteAcceptance(id modelID) { m.note(id, verdict{accepted: true}) }
+func (m *modelRecord) noteRejection(id modelID) { m.note(id, time.Now()) }
 
-func (m *modelRecord) noteRejection(id modelID) { m.note(id, verdict{rejectedAt: time.Now()}) }
-
-func (m *modelRecord) note(id modelID, v verdict) {
+func (m *modelRecord) note(id modelID, rejectedAt time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	old, known := m.verdicts[id]
-	if old.accepted {
+	old, known := m.rejectedAt[id]
+	if known && old.IsZero() {
 		return
 	}
-	if !known && len(m.verdicts) == maxModels {
-		clear(m.verdicts)
+	if !known && len(m.rejectedAt) == maxModels {
+		clear(m.rejectedAt)
 	}
-	m.verdicts[id] = v
+	m.rejectedAt[id] = rejectedAt
 }

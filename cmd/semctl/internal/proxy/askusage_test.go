@@ -12,8 +12,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/semserver/semserver/client"
 )
 
 const (
@@ -81,8 +79,8 @@ func TestStreamIsChargedItsUsageAlthoughTheCallerHasNotAskedForIt(t *testing.T) 
 		{"default", chatPath, chat("m"), 1, firstChunk + lastChunk, 42, false},
 		{"old API", "/v1/completions", chat("m"), 1, firstChunk + lastChunk, 42, false},
 		{"long prompt", chatPath, `{` + prompt + `,"stream":true}`, 64 << 20, firstChunk + lastChunk, 42, false},
-		{"no room for a copy", chatPath, `{` + prompt + `,"stream":true}`, 1, firstChunk + lastChunk, 42, false},
-		{"no room and no stream", chatPath, `{` + prompt + `}`, 1, usageOf42, 42, false},
+		{"no room for a copy", chatPath, `{` + prompt + `,"stream":true}`, 1, firstChunk + lastChunk, 100_003, true},
+		{"no room and no stream", chatPath, `{` + prompt + `}`, 1, usageOf42, 42, true},
 
 		{"caller asks", chatPath, `{"stream_options":{"include_usage":true},"stream":true}`, 1, firstChunk + usageChunk + lastChunk, 42, true},
 		{"no stream", chatPath, `{` + prompt + `}`, 64 << 20, usageOf42, 42, true},
@@ -92,7 +90,7 @@ func TestStreamIsChargedItsUsageAlthoughTheCallerHasNotAskedForIt(t *testing.T) 
 		t.Run(test.name, func(t *testing.T) {
 			v := &vendor{rejection: http.StatusBadRequest}
 			f := start(t, v.serve, withEstimate, withUsage, func(c *Config) { c.MaxBufferBytes = test.buffer })
-			f.setBudget(50_000)
+			f.setBudget(500_000)
 
 			withLength := func() *conn { return f.post(test.path, test.body) }
 			inChunks := func() *conn {
@@ -117,9 +115,7 @@ func TestBodyIsUnchangedWithoutCostFromUsage(t *testing.T) {
 
 func TestSignedBodyIsUnchanged(t *testing.T) {
 	v := &vendor{}
-	f := start(t, v.serve, withUsage, withFullBuffer)
-	must(f.client.Resize(t.Context(), "s", 100, client.Settings{})) // a request that had to wait would get a 429
-	large := `{"messages":"` + strings.Repeat("the ", 100_000) + `"}`
+	f := start(t, v.serve, withUsage)
 
 	for header, isSigned := range map[string]bool{
 		"Content-Digest: sha-256=:x:":                  true,
@@ -131,11 +127,9 @@ func TestSignedBodyIsUnchanged(t *testing.T) {
 		"Authorization: AWS4-HMAC-SHA256 Credential=x": true,
 		"Authorization: Bearer AWS4-x":                 false,
 	} {
-		for _, body := range []string{chat("m"), large} {
-			f.post(chatPath, body, header).want(http.StatusOK, "")
-			if got := v.takeBodies(); slices.Equal(got, []string{body}) != isSigned {
-				t.Errorf("with %s, the upstream got %.100q", header, got)
-			}
+		f.post(chatPath, chat("m"), header).want(http.StatusOK, "")
+		if got := v.takeBodies(); slices.Equal(got, []string{chat("m")}) != isSigned {
+			t.Errorf("with %s, the upstream got %q", header, got)
 		}
 	}
 
@@ -202,44 +196,12 @@ func TestVendorThatRejectsTheOptionGetsTheCallersOwnBody(t *testing.T) {
 	}
 }
 
-func TestRetryOfARejectedBodyWithoutACopySucceeds(t *testing.T) {
-	v := &vendor{rejection: http.StatusUnprocessableEntity}
-	f := start(t, v.serve, withUsage, withFullBuffer)
-	must(f.client.Resize(t.Context(), "s", 100, client.Settings{})) // a request that had to wait would get a 429
-	large := func(model, word string) string {
-		return fmt.Sprintf(`{"model":%q,"messages":%q,"stream":true}`, model, strings.Repeat(word, 100_000))
-	}
-
-	// One body decides nothing about another.
-	for _, word := range []string{"one ", "two "} {
-		f.post(chatPath, large("strict", word)).want(v.rejection, "rejected with option: true")
-		f.post(chatPath, large("strict", word)).want(http.StatusOK, firstChunk+lastChunk)
-	}
-
-	// A body that has room for a copy settles it for the model.
-	f.post(chatPath, chat("strict")).want(http.StatusOK, firstChunk+lastChunk)
-	f.post(chatPath, large("strict", "new ")).want(http.StatusOK, firstChunk+lastChunk)
-}
-
-func TestProvokedRejectionDoesNotAvoidTheCharge(t *testing.T) {
-	v := &vendor{}
-	f := start(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.RawQuery == "" {
-			v.serve(w, r)
-			return
-		}
-		io.Copy(io.Discard, r.Body)
-		http.Error(w, "bad query", http.StatusBadRequest)
-	}, withEstimate, withUsage, withFullBuffer)
+func TestChunkIsHiddenInAStreamWithoutContentType(t *testing.T) {
+	f := start(t, answer(200, "", firstChunk+usageChunk+lastChunk), withEstimate, withUsage)
 	f.setBudget(50_000)
-	large := `{"model":"m","stream":true,"messages":"` + strings.Repeat("the ", 100_000) + `"}`
 
-	f.post(chatPath+"?bad", large).want(http.StatusBadRequest, "bad query")
-	f.wantCost(1, 0)
-	f.post(chatPath, chat("m")).want(http.StatusOK, lastChunk)
-	f.wantCost(2, 42)
-	f.post(chatPath, large).want(http.StatusOK, lastChunk)
-	f.wantCost(3, 2*42)
+	f.post(chatPath, chat("m")).want(http.StatusOK, firstChunk+lastChunk)
+	f.wantCost(1, 42)
 }
 
 func TestOneRejectionCannotEndTheChargingForGood(t *testing.T) {

@@ -60,7 +60,6 @@ type bodyCopy struct {
 
 	mu      sync.Mutex
 	keeping bool
-	pinned  bool        // the copy does not expire
 	err     error       // with which the source has ended; io.EOF if it is complete
 	expiry  *time.Timer // calls drop; nil until a reader has reached the end
 
@@ -78,16 +77,9 @@ func (c *bodyCopy) keepForRefusal() {
 	c.keeping = true
 }
 
-// keepUntilDropped keeps the copy however long the response takes.
-func (c *bodyCopy) keepUntilDropped() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.keeping = true
-	c.pinned = true
-}
-
-// readAhead reads as much of the body as there is memory for, and returns it. Call it before any other method.
-func (c *bodyCopy) readAhead(buffer []byte) (start net.Buffers, isWhole bool, err error) {
+// readWhole returns the body, or nil if there is no memory for all of it. Call it before any other method.
+func (c *bodyCopy) readWhole() ([]byte, error) {
+	buffer := make([]byte, copyBufferBytes)
 	hasRoom := true
 	for hasRoom && c.err == nil {
 		var n int
@@ -98,11 +90,15 @@ func (c *bodyCopy) readAhead(buffer []byte) (start net.Buffers, isWhole bool, er
 		}
 	}
 
-	isWhole = errors.Is(c.err, io.EOF)
-	if c.err != nil && !isWhole {
-		return nil, false, fmt.Errorf("read the body: %w", c.err)
+	switch {
+	case c.err == nil:
+		return nil, nil
+	case !errors.Is(c.err, io.EOF):
+		return nil, fmt.Errorf("read the body: %w", c.err)
+	case len(c.blocks) != 1:
+		c.blocks = net.Buffers{bytes.Join(c.blocks, nil)}
 	}
-	return slices.Clone(c.blocks), isWhole, nil
+	return c.blocks[0], nil
 }
 
 // isIntact reports whether a new reader would get the whole body.
@@ -163,7 +159,7 @@ func (c *bodyCopy) readSource(p []byte) (int, error) {
 	if n > 0 {
 		c.blocks = append(c.blocks, bytes.Clone(p[:n]))
 	}
-	if c.err != nil && c.expiry == nil && !c.pinned {
+	if c.err != nil && c.expiry == nil {
 		c.expiry = time.AfterFunc(refusalWindow, c.drop)
 	}
 	return n, c.err

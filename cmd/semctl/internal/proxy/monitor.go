@@ -80,7 +80,7 @@ func newMetrics() *metrics {
 		}),
 		missingUsage: factory.NewCounter(prometheus.CounterOpts{
 			Name: "missing_usage_total",
-			Help: "Requests whose estimate stands despite --cost-from-usage, because the upstream has not reported their usage.",
+			Help: "Calls that have ended without a usage, with --cost-from-usage.",
 		}),
 	}
 

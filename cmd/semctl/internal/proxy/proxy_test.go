@@ -269,8 +269,7 @@ func TestVendorGetsItsOwnHostAndNoForwardedHeaders(t *testing.T) {
 }
 
 func TestCallersHostCannotSteerAForwardProxy(t *testing.T) {
-	transport := newTransport(&Config{Upstream: must(url.Parse("http://app:8000")), KeepHost: true})
-	if transport.Proxy != nil {
+	if honorsProxyVariables(&Config{Upstream: must(url.Parse("http://app:8000")), KeepHost: true}) {
 		t.Error("the transport honors HTTP_PROXY")
 	}
 }
@@ -553,10 +552,10 @@ func TestRequestKeepsItsPermitAfterAHangUp(t *testing.T) {
 		must(f.client.Delete(t.Context(), "s", true))
 		f.awaitMetric("lost_permits_total 1")
 	})
-	t.Run("until the end of a drain", func(t *testing.T) {
-		f := abandon(t, nil)
+	t.Run("beyond the end of a drain", func(t *testing.T) {
+		f := abandon(t, nil, withOptions(client.Lease(3*time.Second)))
 		check(t, f.stop())
-		f.await("releases", 1)
+		f.await("expirations", 1)
 	})
 }
 

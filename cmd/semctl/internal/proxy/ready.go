@@ -139,7 +139,12 @@ func (c *checker) checkLimit(ctx context.Context, limit semhttp.Limit) error {
 		// ignore templates, and overrule a later --capacity. If the semaphore is deleted later, the next request creates it.
 		permits = 1
 	}
-	if err := c.try(ctx, limit, permits); err != nil {
+	seemsMisspelled := missing && demand.Capacity == 0 && !hasPassed
+	err = c.tryAnyGroup(ctx, limit, permits, seemsMisspelled)
+	if errors.Is(err, client.ErrNoSemaphore) {
+		return errors.New("it does not exist; " + c.noSemaphoreHint())
+	}
+	if err != nil {
 		return err
 	}
 	c.passed[limit.Name] = exists
@@ -162,13 +167,33 @@ func (c *checker) checkSize(demand client.Demand, info client.Info) error {
 	return nil
 }
 
-// try sends an acquire like that of a request, and releases what it gets. A lack of permits is no error.
-func (c *checker) try(ctx context.Context, limit semhttp.Limit, permits int64) error {
-	options := slices.Concat(limit.Options, []client.Option{client.Permits(permits), client.Wait(0)})
-	if c.config.Headers.Group != "" {
-		options = append(options, client.Group(trialGroup))
+// tryAnyGroup is try for the groups that a header may name. The user's %G rules may allow neither trialGroup nor the default
+// group. Each then gets a refusal of its own, unlike with any other missing permission. But the server has not looked for
+// the semaphore, so seemsMisspelled decides.
+func (c *checker) tryAnyGroup(ctx context.Context, limit semhttp.Limit, permits int64, seemsMisspelled bool) error {
+	if c.config.Headers.Group == "" {
+		return c.try(ctx, limit, permits)
 	}
 
+	denied := &client.Error{Code: "NOPERM"}
+	first := c.try(ctx, limit, permits, client.Group(trialGroup))
+	if !errors.Is(first, denied) {
+		return first
+	}
+	second := c.try(ctx, limit, permits)
+	switch {
+	case !errors.Is(second, denied), second.Error() == first.Error():
+		return second
+	case seemsMisspelled:
+		return client.ErrNoSemaphore
+	default:
+		return nil
+	}
+}
+
+// try sends an acquire like that of a request, and releases what it gets. A lack of permits is no error.
+func (c *checker) try(ctx context.Context, limit semhttp.Limit, permits int64, more ...client.Option) error {
+	options := slices.Concat(limit.Options, more, []client.Option{client.Permits(permits), client.Wait(0)})
 	permit, err := c.config.Client.Acquire(ctx, limit.Name, options...)
 	switch {
 	case err == nil:
@@ -177,8 +202,6 @@ func (c *checker) try(ctx context.Context, limit semhttp.Limit, permits int64) e
 		return nil
 	case errors.Is(err, client.ErrTooMany), errors.Is(err, client.ErrNoPermit):
 		return nil
-	case errors.Is(err, client.ErrNoSemaphore):
-		return errors.New("it does not exist; " + c.noSemaphoreHint())
 	default:
 		return err
 	}

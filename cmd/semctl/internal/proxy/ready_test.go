@@ -97,3 +97,30 @@ func TestFailingOpenHidesNoMissingPermission(t *testing.T) {
 		})
 	}
 }
+
+func TestReadyWithRulesForGroups(t *testing.T) {
+	for name, test := range map[string]struct {
+		rules, semaphore string
+		status           int
+		text             string
+	}{
+		"all is well":   {"~* +@all", "s", http.StatusOK, "ok"},
+		"no acquire":    {"~* +@all -sem.acquire", "s", http.StatusServiceUnavailable, "NOPERM"},
+		"another key":   {"~s +@all", "other", http.StatusServiceUnavailable, "NOPERM"},
+		"a wrong --sem": {"~* +@all", "misspelled", http.StatusServiceUnavailable, "does not exist"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			users := filepath.Join(t.TempDir(), "users.acl")
+			check(t, os.WriteFile(users, []byte("user default on nopass %G~acme "+test.rules+"\n"), 0o600))
+
+			f := start(t, describe, func(c *Config) {
+				c.Client = connect(t, semservertest.Start(t, semservertest.ACLFile(users)))
+				check(t, c.Client.Create(t.Context(), "s", 1, client.CreateOptions{}))
+				c.Limits[0].Name = test.semaphore
+				c.Headers.Group = "X-Tenant"
+			})
+
+			f.awaitReadyz(test.status, test.text)
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -36,8 +37,8 @@ const (
 	refusalDelay = 10 * time.Millisecond
 )
 
-// errRepeatable is the error of a request without a body that net/http was about to send again. The upstream may have
-// worked on it.
+// errRepeatable is the error of a request that net/http was about to send again. With HTTP/2, it does so only after a refusal.
+// With HTTP/1, the upstream may have worked on the request.
 var errRepeatable = errors.New("the upstream has dropped the request")
 
 // sender is the http.RoundTripper for the upstream. It lets the upstream work on a request at most twice.
@@ -50,43 +51,16 @@ type sender struct {
 	pool     *http.Transport
 	copies   *copyAccount
 	models   *modelRecord
-	bodies   *modelRecord // the rejected ones that had no copy; apart, so that they cannot crowd out the models
-
-	buffers bufferPool
 }
 
 func newSender(config *Config, warnings *loglimit.Limiter) *sender {
-	s := &sender{
+	return &sender{
 		config:   config,
 		warnings: warnings,
 		pool:     newTransport(config),
 		copies:   newCopyAccount(config.MaxBufferBytes),
 		models:   newModelRecord(),
-		bodies:   newModelRecord(),
 	}
-
-	// The transport calls Proxy whenever it looks for a connection, except for an open one with HTTP/2. No other hook can
-	// return an error.
-	chooseProxy := s.pool.Proxy
-	s.pool.Proxy = func(r *http.Request) (*url.URL, error) {
-		if attemptOf(r).written.Load() {
-			return nil, errRepeatable
-		}
-		if chooseProxy == nil {
-			return nil, nil
-		}
-		return chooseProxy(r)
-	}
-
-	dial := s.pool.DialContext
-	s.pool.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dial(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		return &upstreamConn{Conn: conn}, nil
-	}
-	return s
 }
 
 // upstreamConn is a connection that hides failed writes from HTTP/2. Its reads report the failure instead.
@@ -115,10 +89,33 @@ func newTransport(config *Config) *http.Transport {
 	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: upstreamPingInterval}
 	transport.MaxIdleConns = maxIdleUpstreamConns
 	transport.MaxIdleConnsPerHost = maxIdleUpstreamConns
-	if config.KeepHost && config.Upstream.Scheme == "http" {
-		transport.Proxy = nil // HTTP_PROXY would connect to the server that the caller names in Host
+
+	// The transport calls Proxy whenever it looks for a connection, except for an open one with HTTP/2. No other hook can
+	// return an error.
+	transport.Proxy = func(r *http.Request) (*url.URL, error) {
+		if attemptOf(r).written.Load() {
+			return nil, errRepeatable
+		}
+		if !honorsProxyVariables(config) {
+			return nil, nil
+		}
+		return http.ProxyFromEnvironment(r)
+	}
+
+	dial := transport.DialContext
+	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return &upstreamConn{Conn: conn}, nil
 	}
 	return transport
+}
+
+// honorsProxyVariables is false if HTTP_PROXY would connect to the server that the caller names in Host.
+func honorsProxyVariables(config *Config) bool {
+	return !config.KeepHost || config.Upstream.Scheme != "http"
 }
 
 func (s *sender) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -142,8 +139,20 @@ func (s *sender) RoundTrip(r *http.Request) (*http.Response, error) {
 // connection is broken, and a read does no harm if it runs twice.
 func isResetRead(r *http.Request, err error) bool {
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
-	return isRead && err != nil && strings.Contains(err.Error(), "; PROTOCOL_ERROR; received from peer")
+	reset, isReset := errors.AsType[streamError](err)
+	return isRead && isReset && reset.Code == http2ProtocolError
 }
+
+// streamError has the fields of the unexported error for a reset stream, which converts itself to any such struct.
+type streamError struct {
+	StreamID uint32
+	Code     uint32
+	Cause    error
+}
+
+const http2ProtocolError = 1 // RFC 9113, section 7
+
+func (e streamError) Error() string { return fmt.Sprintf("HTTP/2 error %d", e.Code) }
 
 // send sends a request once, not counting the times that the upstream refuses it unseen. body is nil if r has none.
 func (s *sender) send(r *http.Request, body *bodyCopy, roundTrip func(*http.Request) (*http.Response, error)) (*http.Response, error) {
@@ -154,21 +163,25 @@ func (s *sender) send(r *http.Request, body *bodyCopy, roundTrip func(*http.Requ
 		a := &attempt{meter: meter, body: body}
 		out := a.begin(r)
 		resp, err := roundTrip(out)
-		switch {
-		case err == nil:
+		if err == nil {
 			return resp, nil
-		case errors.Is(context.Cause(out.Context()), errRepeatable):
-			return nil, errRepeatable
-		case !a.wasRefused(err):
+		}
+		if errors.Is(context.Cause(out.Context()), errRepeatable) {
+			err = errRepeatable
+		}
+		if isTurnedAway(err) {
+			meter.connected.Store(connectedBefore)
+		}
+		if !a.wasRefused(err) {
 			return nil, err
 		}
 
 		meter.connected.Store(connectedBefore)
 		if refusals == maxRefusals {
-			return nil, fmt.Errorf("the upstream has refused the request %d times: %w", refusals+1, err)
+			return nil, fmt.Errorf("the upstream has refused the request %d times", refusals+1)
 		}
 		if body != nil && !body.isIntact() {
-			return nil, fmt.Errorf("the upstream has refused a request, and the proxy has no copy of its body: %w", err)
+			return nil, errors.New("the upstream has refused a request, and the proxy has no copy of its body")
 		}
 
 		select {
@@ -181,12 +194,14 @@ func (s *sender) send(r *http.Request, body *bodyCopy, roundTrip func(*http.Requ
 	}
 }
 
-// sendAgain sends a request that the upstream has already seen.
+// sendAgain sends a request that the upstream has already seen, on a connection of its own.
 func (s *sender) sendAgain(r *http.Request, body *bodyCopy) (*http.Response, error) {
 	if err := checkCaller(r); err != nil {
 		return nil, err
 	}
-	return s.send(r, body, s.roundTripOnNewConn)
+	transport := newTransport(s.config)
+	transport.DisableKeepAlives = true // its connection ends with the response
+	return s.send(r, body, transport.RoundTrip)
 }
 
 // checkCaller returns an error if a request is canceled, or its caller has left. A request outlives its caller only to cover
@@ -199,30 +214,6 @@ func checkCaller(r *http.Request) error {
 	return context.Cause(r.Context())
 }
 
-// roundTripOnNewConn sends a request on a connection of its own, which ends with the response. It repeats nothing.
-func (s *sender) roundTripOnNewConn(r *http.Request) (*http.Response, error) {
-	transport := newTransport(s.config)
-	transport.DisableKeepAlives = true
-
-	// With HTTP/1, a transport repeats a request only after a failure on a reused connection.
-	if r.URL.Scheme == "http" || offersWebSocket(r) {
-		return transport.RoundTrip(r)
-	}
-
-	// NewClientConn would choose the proxy without the port, which NO_PROXY can name.
-	chooseProxy := transport.Proxy
-	transport.Proxy = func(*http.Request) (*url.URL, error) { return chooseProxy(r) }
-
-	conn, err := transport.NewClientConn(r.Context(), r.URL.Scheme, net.JoinHostPort(r.URL.Hostname(), r.URL.Port()))
-	if err != nil {
-		return nil, err
-	}
-	context.AfterFunc(r.Context(), func() { _ = conn.Close() }) // it has usually closed itself by then
-
-	attemptOf(r).noteConnection(true)
-	return conn.RoundTrip(r)
-}
-
 // attempt follows one call of a transport, and keeps the transport from writing the request twice.
 type attempt struct {
 	meter  *meter
@@ -231,6 +222,7 @@ type attempt struct {
 
 	// The transport sets these on its own goroutines.
 	connected atomic.Bool
+	isHTTP2   atomic.Bool
 	written   atomic.Bool // the head of the request may have left
 }
 
@@ -250,6 +242,7 @@ func (a *attempt) begin(r *http.Request) *http.Request {
 	out := r.WithContext(ctx)
 	if a.body != nil {
 		out.Body = a.body.open()
+		out.GetBody = func() (io.ReadCloser, error) { return nil, errRepeatable } // the transport calls it to repeat
 	}
 	return out
 }
@@ -261,36 +254,32 @@ func (a *attempt) gotConn(info httptrace.GotConnInfo) {
 		return
 	}
 
+	a.connected.Store(true)
+	a.meter.connected.Store(true)
+
 	conn, isTLS := info.Conn.(*tls.Conn)
-	isHTTP2 := isTLS && conn.ConnectionState().NegotiatedProtocol == "h2"
-	a.noteConnection(isHTTP2)
-	if !isHTTP2 {
+	if !isTLS || conn.ConnectionState().NegotiatedProtocol != "h2" {
 		return
 	}
+	a.isHTTP2.Store(true)
 	if socket, ok := conn.NetConn().(*upstreamConn); ok {
 		socket.isHTTP2.Store(true)
 	}
-}
-
-// noteConnection records that the request is about to be written. Only HTTP/2 can refuse it afterwards.
-func (a *attempt) noteConnection(mayRefuse bool) {
-	a.connected.Store(true)
-	a.meter.connected.Store(true)
-	if mayRefuse && a.body != nil {
-		a.body.keepForRefusal()
+	if a.body != nil {
+		a.body.keepForRefusal() // only HTTP/2 can refuse a request that was written
 	}
 }
 
 // wasRefused reports whether an attempt has failed on a connection, and the upstream is certain to have ignored it.
 func (a *attempt) wasRefused(err error) bool {
-	if !a.connected.Load() {
-		return false
-	}
 	if !a.written.Load() {
-		return true
+		return a.connected.Load()
 	}
+	return a.isHTTP2.Load() && errors.Is(err, errRepeatable) // see RFC 9113, section 8.7
+}
 
-	// RFC 9113, section 8.7, names these two refusals. net/http neither exports nor wraps their errors.
-	text := err.Error()
-	return strings.Contains(text, "graceful shutdown GOAWAY") || strings.Contains(text, "; REFUSED_STREAM; received from peer")
+// isTurnedAway reports whether an HTTP/2 upstream has answered a new connection with a GOAWAY that has an error, such as
+// ENHANCE_YOUR_CALM. It has not seen the request, but a repeat would not help. net/http has no type for this error.
+func isTurnedAway(err error) bool {
+	return strings.Contains(err.Error(), "received GOAWAY from server")
 }

@@ -31,6 +31,7 @@ const (
 	refuseStream                  // refuses it with REFUSED_STREAM
 	protocolError                 // resets it with PROTOCOL_ERROR, which leaves open whether it was processed
 	disconnect
+	turnAway       // refuses it with a GOAWAY that has an error
 	goAwayAndClose // refuses it after the start of its body, and disconnects while the proxy is still writing
 )
 
@@ -118,6 +119,8 @@ func (u *scriptedHTTP2) serve(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 			write(frameData, endStream, stream, nil)
 		case goAway:
 			write(frameGoAway, 0, 0, slices.Concat(word(max(stream, 2)-2), word(0)))
+		case turnAway:
+			write(frameGoAway, 0, 0, slices.Concat(word(0), word(codeProtocol)))
 		case refuseStream:
 			write(frameReset, 0, stream, word(codeRefused))
 		case protocolError:
@@ -161,6 +164,8 @@ func TestHTTP2RequestIsRepeatedOnlyIfThatIsSafe(t *testing.T) {
 		{"POST without room for a copy", large.String(), []reaction{goAway, echoBody}, 1, 502, 1, 0},
 		{"POST after a reset", "body", []reaction{protocolError, echoBody}, 1, 502, 1, estimate},
 		{"POST after a disconnect", "body", []reaction{disconnect, echoBody}, 1, 502, 1, estimate},
+		{"POST that is turned away", "body", []reaction{turnAway, echoBody}, 1, 502, 1, 0},
+		{"GET that is always refused", "", []reaction{refuseStream}, 1, 502, maxRefusals + 1, 0},
 		{"GET after several refusals", "", []reaction{refuseStream, goAway, goAway, echoBody}, 1, 200, 4, estimate},
 		{"GET after a reset", "", []reaction{protocolError, echoBody}, 1, 200, 2, estimate},
 		{"GET that is always reset", "", []reaction{protocolError}, 1, 502, 2, estimate},

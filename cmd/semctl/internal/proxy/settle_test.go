@@ -92,7 +92,7 @@ func TestResponseDecidesTheCost(t *testing.T) {
 	}
 }
 
-func TestOnlyAPostOrAWebSocketUsesTokens(t *testing.T) {
+func TestOnlyAPostUsesTokens(t *testing.T) {
 	t.Run("list of models", func(t *testing.T) {
 		finish := make(chan struct{})
 		f := start(t, stream(finish, nil), withEstimate, withUsage)
@@ -119,7 +119,7 @@ func TestOnlyAPostOrAWebSocketUsesTokens(t *testing.T) {
 		for range 20 {
 			f.send("GET /v1/responses/1").want(http.StatusOK, "42")
 		}
-		f.send("GET /v1/responses/1", "Connection: Upgrade", "Upgrade: websocket").want(http.StatusOK, "42")
+		f.send("GET /v1/responses/1", "Connection: Upgrade", "Upgrade: h2c").want(http.StatusOK, "42")
 
 		f.wantCost(22, estimate)
 	})
@@ -132,13 +132,110 @@ func TestOnlyAPostOrAWebSocketUsesTokens(t *testing.T) {
 		f.wantCost(1, 42)
 	})
 	t.Run("WebSocket", func(t *testing.T) {
-		f := start(t, upgraded(echo), withEstimate, withUsage)
+		f := start(t, upgraded(echo), withEstimate, withUsage, func(c *Config) { c.Exempt = []string{"/"} })
 		f.setBudget(50_000)
 
+		f.send("GET /v1/responses", "Connection: Upgrade", "Upgrade: websocket").want(http.StatusBadRequest, "uncharged with --exempt")
 		f.upgrade().Close()
 
-		f.wantCost(1, estimate)
+		f.wantCost(0, 0)
 	})
+}
+
+// longPrompt has a text of about longPromptTokens, and an image that is far larger.
+func longPrompt() string {
+	return `{"":"` + strings.Repeat("the ", longPromptTokens) + `","":"` + strings.Repeat("UklG", 100_000) + `"}`
+}
+
+const longPromptTokens = 30_000
+
+func TestCallWithoutUsageCostsItsTextUnlessItIsCompleteAndNoStream(t *testing.T) {
+	brokenOff := func(w http.ResponseWriter, r *http.Request) {
+		answer(200, "application/json", "{")(w, r)
+		w.(http.Flusher).Flush()
+		panic(http.ErrAbortHandler)
+	}
+	for name, test := range map[string]struct {
+		upstream http.HandlerFunc
+		cost     int64
+	}{
+		"count_tokens":    {answer(200, "application/json", `{"input_tokens":30000}`), estimate},
+		"audio":           {answer(200, "audio/mpeg", "ID3"), estimate},
+		"an error":        {answer(500, "text/event-stream", firstChunk), 0},
+		"a stream":        {answer(200, "text/event-stream", strings.Repeat(firstChunk, 10)+lastChunk), longPromptTokens + 5},
+		"reported prompt": {answer(200, "text/event-stream", `data: {"message":{"usage":{"input_tokens":20000}}}`+"\n"), 20_000},
+		"broken off":      {brokenOff, longPromptTokens},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := start(t, test.upstream, withEstimate, withUsage)
+			f.setBudget(50_000)
+
+			io.ReadAll(f.post("/", longPrompt()).response().Body)
+
+			f.wantCost(1, test.cost)
+		})
+	}
+}
+
+func TestCallerThatLeavesBeforeTheResponsePays(t *testing.T) {
+	for name, test := range map[string]struct {
+		patience time.Duration
+		cost     int64
+	}{
+		"the proxy waits":   {time.Hour, 42},
+		"the proxy cancels": {0, longPromptTokens},
+	} {
+		t.Run(name, func(t *testing.T) {
+			arrived := make(chan struct{})
+			respond := make(chan struct{})
+			f := start(t, func(w http.ResponseWriter, r *http.Request) {
+				io.Copy(io.Discard, r.Body)
+				close(arrived)
+				select {
+				case <-respond:
+					answer(200, "application/json", `{"data":"`+strings.Repeat("x", 100_000)+`",`+usageOf42[1:])(w, r)
+				case <-r.Context().Done():
+				}
+			}, withEstimate, withUsage, withUsageTimeout(time.Hour), func(c *Config) { c.HangUpTimeout = test.patience })
+			f.setBudget(50_000)
+			c := f.post("/", longPrompt())
+			<-arrived
+
+			c.Close()
+			if test.patience > 0 {
+				close(respond)
+			}
+
+			f.wantCost(1, test.cost)
+		})
+	}
+}
+
+func withUsageTimeout(d time.Duration) func(*Config) { return func(c *Config) { c.UsageTimeout = d } }
+
+func TestUsageThatFollowsAHangUpIsCharged(t *testing.T) {
+	left := make(chan struct{})
+	f := start(t, func(w http.ResponseWriter, r *http.Request) {
+		answer(200, "text/event-stream", firstChunk)(w, r)
+		w.(http.Flusher).Flush()
+		<-left
+		for range 10 { // so that the proxy fails to write one of them
+			time.Sleep(10 * time.Millisecond)
+			io.WriteString(w, firstChunk)
+			w.(http.Flusher).Flush()
+		}
+		io.WriteString(w, usageChunk)
+		w.(http.Flusher).Flush()
+		<-r.Context().Done()
+	}, withEstimate, withUsage, withUsageTimeout(time.Hour), func(c *Config) { c.HangUpTimeout = 0 })
+	f.setBudget(50_000)
+	c := f.post("/", longPrompt())
+	wantNext(t, c.response().Body, firstChunk)
+
+	c.Close()
+	close(left)
+
+	f.wantCost(1, 42)
 }
 
 func TestUsageSpendsTheBudget(t *testing.T) {
@@ -173,7 +270,7 @@ func TestUsageOfAStreamThatTheCallerLeaves(t *testing.T) {
 				answer(200, "text/event-stream", events)(w, r)
 				w.(http.Flusher).Flush()
 				<-r.Context().Done()
-			}, withEstimate, withUsage)
+			}, withEstimate, withUsage, withUsageTimeout(10*time.Millisecond))
 			f.setBudget(50_000)
 
 			c := f.send("POST /")

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client/semhttp"
-	"github.com/semserver/semserver/cmd/semctl/internal/usage"
 )
 
 const (
@@ -30,7 +29,7 @@ func (p *Proxy) newReverseProxy() *httputil.ReverseProxy {
 		Rewrite:        p.rewrite,
 		Transport:      p.sender,
 		FlushInterval:  flushInterval,
-		BufferPool:     &p.sender.buffers,
+		BufferPool:     &bufferPool{},
 		ModifyResponse: p.modifyResponse,
 		ErrorHandler:   p.handleUpstreamError,
 		ErrorLog:       slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn), // upstreamBody logs the same, with a limit
@@ -116,9 +115,10 @@ func escapeInvalid(rawPath string) string {
 
 func (p *Proxy) modifyResponse(resp *http.Response) error {
 	p.metrics.responses.WithLabelValues(strconv.Itoa(resp.StatusCode)).Inc()
-	scanner := p.meterResponse(resp)
-	if hangUp := exchangeOf(resp.Request).hangUp; hangUp != nil {
-		hangUp.beginResponse()
+	p.meterResponse(resp)
+	ex := exchangeOf(resp.Request)
+	if ex.hangUp != nil {
+		ex.hangUp.beginResponse(ex.meter.usage != nil && !p.costsNothing(resp.Request))
 	}
 
 	if resp.StatusCode == http.StatusSwitchingProtocols {
@@ -133,7 +133,7 @@ func (p *Proxy) modifyResponse(resp *http.Response) error {
 	}
 
 	closeIfBodyIsUnread(resp.Header, resp.Request)
-	resp.Body = &upstreamBody{ReadCloser: resp.Body, proxy: p, request: resp.Request, usage: scanner}
+	resp.Body = &upstreamBody{ReadCloser: resp.Body, proxy: p, request: resp.Request, exchange: ex}
 	hideUsage(resp)
 
 	p.pauseIfAsked(resp)
@@ -171,15 +171,20 @@ func (p *Proxy) reportUpstreamError(message string, err error) {
 // upstreamBody reports a response that the upstream breaks off, and shows its bytes to the scanner for the usage.
 type upstreamBody struct {
 	io.ReadCloser
-	proxy   *Proxy
-	request *http.Request
-	usage   *usage.Scanner // may be nil
+	proxy    *Proxy
+	request  *http.Request
+	exchange *exchange
 }
 
 func (b *upstreamBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if b.usage != nil {
-		b.usage.Scan(p[:n])
+	m := &b.exchange.meter
+	m.complete = m.complete || errors.Is(err, io.EOF)
+	if m.usage != nil {
+		_, _ = m.usage.Write(p[:n]) // cannot fail
+		if _, final := m.usage.Tokens(); final || err != nil {
+			b.exchange.hangUp.awaitsUsage.Store(false)
+		}
 	}
 
 	failed := err != nil && !errors.Is(err, io.EOF)
@@ -187,6 +192,17 @@ func (b *upstreamBody) Read(p []byte) (int, error) {
 		b.proxy.reportUpstreamError("the upstream broke off a response", err)
 	}
 	return n, err
+}
+
+// Close reads on if the caller has left before the usage. The hangUpWatch limits the time for that.
+func (b *upstreamBody) Close() error {
+	if hangUp := b.exchange.hangUp; hangUp != nil && hangUp.caller.Err() != nil {
+		buffer := make([]byte, copyBufferBytes)
+		for hangUp.awaitsUsage.Load() {
+			_, _ = b.Read(buffer) // an error ends the loop
+		}
+	}
+	return b.ReadCloser.Close()
 }
 
 // bufferPool implements httputil.BufferPool. Without it, each response allocates a buffer.

@@ -1,6 +1,7 @@
 package usage
 
 import (
+	"bytes"
 	"encoding/json"
 	"io"
 	"reflect"
@@ -9,7 +10,7 @@ import (
 	"testing/iotest"
 )
 
-func always(Request) bool { return true }
+const option = `"stream_options":{"include_usage":true}`
 
 // wantFiltered checks what a filter makes of a text that arrives at once, and byte by byte.
 func wantFiltered(t *testing.T, filter func(io.Reader) io.Reader, text, want string) {
@@ -26,13 +27,13 @@ func TestAskAddsTheOptionOnlyToAStream(t *testing.T) {
 	const same = ""
 	for body, want := range map[string]string{
 		`{"stream":true}`: `{"stream":true,` + option + `}`,
-		" {\n \"stream\" : true ,\n \"n\": 1e400\n}\n": " {\n \"stream\" : true ,\n \"n\": 1e400\n," + option + "}\n",
+		" {\n \"stream\" : true ,\n \"n\": 1e400\n}\n": " {\n \"stream\" : true ,\n \"n\": 1e400," + option + "\n}\n",
 		`{"str\u0065am":true,` + long + `}`:            `{"str\u0065am":true,` + long + `,` + option + `}`,
 		`{` + long + `,"stream":true}`:                 `{` + long + `,"stream":true,` + option + `}`,
 
-		`{"stream_options":null,"stream":true}`:                    `{"stream":true,` + option + `}`,
+		`{"stream_options":null,"stream":true}`:                    `{` + option + `,"stream":true}`,
 		`{"stream":true,"stream_options":{"include_usage":false}}`: `{"stream":true,` + option + `}`,
-		`{"stream":true,"stream_options":{"other":[1]},"n":1}`:     `{"stream":true,"n":1,"stream_options":{"include_usage":true,"other":[1]}}`,
+		`{"stream":true,"stream_options":{"other":[1]},"n":1}`:     `{"stream":true,"stream_options":{"include_usage":true,"other":[1]},"n":1}`,
 
 		`{"stream":true, "stream_options": {"include_usage": true}}`: same,
 		`{"stream":true,"stream_options":"invalid"}`:                 same,
@@ -45,41 +46,21 @@ func TestAskAddsTheOptionOnlyToAStream(t *testing.T) {
 		`[{"stream":true}]`:                                          same,
 		`{}`:                                                         same,
 	} {
-		if want == same {
-			want = body
+		if edited, _ := Ask([]byte(body)); string(bytes.Join(edited, nil)) != want {
+			t.Errorf("%.200q\nbecame %.200q,\nwant   %.200q", body, edited, want)
 		}
-		wantFiltered(t, func(r io.Reader) io.Reader { return Ask(r, 0, always) }, body, want)
 	}
 }
 
-func TestWhiteSpaceDoesNotHideAMember(t *testing.T) {
-	gap := strings.Repeat(" \t\r\n", maxMemberBytes)
-	kept := gap[:maxMemberBytes]
-	text := `"text":"` + strings.Repeat(" ", 4*maxMemberBytes) + `"`
-	for body, want := range map[string]string{
-		`{"stream":` + gap + `true}`:                       `{"stream":` + kept + `true,` + option + `}`,
-		`{` + gap + `"stream"` + gap + `:true` + gap + `}`: `{` + kept + `"stream" :true ,` + option + `}`,
-		`{"stream":true,"stream_options":{` + gap + `}}`:   `{"stream":true,` + option + `}`,
-		`{"stream":true,` + text + gap + `}`:               `{"stream":true,` + text + gap + `,` + option + `}`,
-		`{"stream":` + gap + `tr ue}`:                      `{"stream":` + kept + `tr ue}`,
-	} {
-		wantFiltered(t, func(r io.Reader) io.Reader { return Ask(r, 0, always) }, body, want)
-	}
-}
-
-// FuzzAskChangesNothingElse also checks that the result has the promised length.
 func FuzzAskChangesNothingElse(f *testing.F) {
 	f.Add(`{"stream_options":{"a":"<"},"stream":true,"b":[{"c":"\\"}]}`)
 	f.Add(`{"stream_options":{},"stream_options":null,"stream":false}`)
 	f.Fuzz(func(t *testing.T, body string) {
-		length := len(body) + MaxGrowth
-		edited, err := io.ReadAll(Ask(strings.NewReader(body), int64(length), always))
-		if len(edited) != length || err != nil {
-			t.Fatalf("got %d bytes (error: %v), want %d", len(edited), err, length)
-		}
+		pieces, _ := Ask([]byte(body))
+		edited := bytes.Join(pieces, nil)
 
 		var got, want map[string]any
-		if json.Unmarshal([]byte(body), &want) != nil {
+		if pieces == nil || json.Unmarshal([]byte(body), &want) != nil {
 			return
 		}
 		if err := json.Unmarshal(edited, &got); err != nil {

@@ -81,7 +81,7 @@ func (h *hider) discard() {
 // isUsageChunk reports whether a line has a usage, and nothing that the caller would miss.
 func isUsageChunk(line []byte) bool {
 	data, isData := bytes.CutPrefix(line, []byte("data:"))
-	if !isData || !bytes.Contains(data, []byte(countSuffix)) {
+	if !isData || !bytes.Contains(data, []byte(`_tokens"`)) {
 		return false
 	}
 

@@ -10,11 +10,12 @@
 // the strings and braces, and decodes nothing but the usage.
 //
 // OpenAI's chat streams report a usage only on request. [Ask] adds that to a request, and [Hide] removes its effect from the
-// response.
+// response. If a call reports no usage all the same, a [Prompt] and the Scanner estimate it from the size of its text.
 package usage
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"mime"
 	"strings"
@@ -26,18 +27,16 @@ const (
 	maxObjectBytes = 128 << 10
 
 	// maxKeyBytes is how much of a string a Scanner keeps. It exceeds the length of every key that it looks for.
-	maxKeyBytes = 16
-
-	// countSuffix ends the key of every count. It begins with a letter that is rare in events, which speeds up the search.
-	countSuffix = `kens"`
-
-	eventStream = "text/event-stream"
+	maxKeyBytes = 24
 )
 
 // Scanner finds the usage in the body of one response. It is not safe for concurrent use.
 type Scanner struct {
-	isStream bool // server-sent events, with one JSON document per line
-	document document
+	isRequest bool // all strings are text, and not only the output in a stream
+	isStream  bool // one JSON document per line, as in server-sent events
+	undecided bool // the body has no Content-Type, and only white space so far
+	document  document
+	textBytes int64
 
 	// The counts in a stream are cumulative, and an event may omit some. So these are the highest so far.
 	input, output, total int64
@@ -48,31 +47,26 @@ type Scanner struct {
 type document struct {
 	depth    int // open braces
 	inString bool
-	escaped  bool // the previous byte of the string began an escape
+	text     text // of that string
+
+	isOutput bool // the current value is text that a stream has generated
 
 	key    [maxKeyBytes]byte // the start of the latest string, which is the key if a brace follows
 	keyLen int
-	parent parent // of the object at depth 2; valid while depth is at least 2
+	member string // the current key of the top-level object
 
 	// Invariant: object is empty unless objectDepth is positive, and has at most maxObjectBytes.
 	objectDepth int    // the depth inside the usage object that is open, or 0
 	object      []byte // that object so far
 }
 
-// parent is the key of an object in the top-level one.
-type parent int
-
-const (
-	parentOther parent = iota
-	parentMessage
-	parentResponse
-)
-
 // NewScanner returns a Scanner for a response with this Content-Type, or nil if it is neither JSON nor a stream of events.
 func NewScanner(contentType string) *Scanner {
 	mediaType, _, _ := mime.ParseMediaType(contentType) // empty if it is invalid
 	switch {
-	case mediaType == eventStream:
+	case mediaType == "":
+		return &Scanner{undecided: true}
+	case mediaType == "text/event-stream", mediaType == "application/x-ndjson":
 		return &Scanner{isStream: true}
 	case strings.HasSuffix(mediaType, "json"):
 		return &Scanner{}
@@ -81,11 +75,8 @@ func NewScanner(contentType string) *Scanner {
 	}
 }
 
-// IsStream reports whether a response with this Content-Type is a stream of events.
-func IsStream(contentType string) bool {
-	mediaType, _, _ := mime.ParseMediaType(contentType) // empty if it is invalid
-	return mediaType == eventStream
-}
+// IsStream reports whether the response is a stream of events.
+func (s *Scanner) IsStream() bool { return s.isStream }
 
 // Tokens returns the tokens of the prompt, cached or not, and of the output. It returns 0 if no usage has appeared. Unless
 // final is set, the stream has reported only its beginning, and the result is a lower bound.
@@ -93,26 +84,30 @@ func (s *Scanner) Tokens() (tokens int64, final bool) {
 	return max(s.total, s.input+s.output), s.final
 }
 
-// Scan reads the next bytes of the body, which may be split anywhere.
-func (s *Scanner) Scan(p []byte) {
-	if !s.isStream {
+// Estimate returns the tokens of a call without a final usage. prompt counts only if the stream has not reported that part.
+func (s *Scanner) Estimate(prompt int64) int64 {
+	return max(s.total, cmp.Or(s.input, prompt)+max(s.output, s.textBytes/bytesPerToken))
+}
+
+// Write takes the next bytes of the body, which may be split anywhere. It never fails.
+func (s *Scanner) Write(p []byte) (int, error) {
+	if start := bytes.TrimLeft(p, " \t\r\n\ufeff"); s.undecided && len(start) > 0 {
+		s.undecided = false
+		s.isStream = start[0] != '{' && start[0] != '['
+	}
+
+	switch {
+	case !s.isStream:
 		s.scanJSON(p)
-		return
-	}
-
-	for len(p) > 0 {
-		line, rest, complete := bytes.Cut(p, []byte("\n"))
-		p = rest
-
-		// Nearly all events arrive in one piece and have no counts. A search is much faster than a scan.
-		skip := complete && s.document.depth == 0 && !bytes.Contains(line, []byte(countSuffix))
-		if !skip {
+	case !s.isRequest:
+		for line := range bytes.Lines(p) {
 			s.scanJSON(line)
-		}
-		if complete {
-			s.document = document{} // a line that is not JSON must not confuse the next one
+			if line[len(line)-1] == '\n' {
+				s.document = document{} // a line that is not JSON must not confuse the next one
+			}
 		}
 	}
+	return len(p), nil
 }
 
 // scanJSON advances in the document. It ignores what is outside of all braces, such as "data:".
@@ -125,12 +120,16 @@ func (s *Scanner) scanJSON(p []byte) {
 
 		switch {
 		case d.inString:
-			d.scanString(c)
+			s.scanString(c)
+		case c == ':':
+			d.beginValue()
 		case c == '"' && d.depth > 0:
 			d.inString = true
+			d.text = text{}
 			d.keyLen = 0
 		case c == '[' || c == ',':
 			d.keyLen = 0 // a brace that follows is an element of an array, and has no key
+			d.isOutput = false
 		case c == '{':
 			d.open()
 		case c == '}' && d.depth > 0:
@@ -154,16 +153,32 @@ func (d *document) dropObject() {
 }
 
 // scanString handles a byte after the opening quote of a string.
-func (d *document) scanString(c byte) {
-	if c == '"' && !d.escaped {
+func (s *Scanner) scanString(c byte) {
+	d := &s.document
+	if closes := d.text.add(c); closes {
 		d.inString = false
+		if s.isRequest || (s.isStream && d.isOutput) {
+			s.textBytes += d.text.bytes
+		}
 		return
 	}
 
-	d.escaped = c == '\\' && !d.escaped
 	if d.keyLen < maxKeyBytes {
 		d.key[d.keyLen] = c
 		d.keyLen++
+	}
+}
+
+// beginValue handles the colon after a key. Other members of an event repeat the output, or have none.
+func (d *document) beginValue() {
+	key := d.key[:d.keyLen]
+	if d.depth == 1 {
+		d.member = string(key)
+	}
+
+	switch string(key) {
+	case "content", "text", "delta", "thinking", "reasoning", "reasoning_content", "arguments", "partial_json":
+		d.isOutput = d.member == "choices" || d.member == "delta"
 	}
 }
 
@@ -171,20 +186,10 @@ func (d *document) scanString(c byte) {
 func (d *document) open() {
 	key := d.key[:d.keyLen]
 	d.keyLen = 0
+	d.isOutput = false
 	d.depth++
 
-	if d.depth == 2 {
-		switch string(key) {
-		case "message":
-			d.parent = parentMessage
-		case "response":
-			d.parent = parentResponse
-		default:
-			d.parent = parentOther
-		}
-	}
-
-	knownPlace := d.depth == 2 || (d.depth == 3 && d.parent != parentOther)
+	knownPlace := d.depth == 2 || (d.depth == 3 && (d.member == "message" || d.member == "response"))
 	if knownPlace && string(key) == "usage" {
 		d.objectDepth = d.depth
 		d.object = append(d.object, '{')
@@ -195,7 +200,7 @@ func (d *document) open() {
 func (s *Scanner) closeObject() {
 	d := &s.document
 	if d.depth == d.objectDepth {
-		s.record(d.object, d.parent != parentMessage)
+		s.record(d.object, d.member != "message")
 		d.dropObject()
 	}
 	d.depth--

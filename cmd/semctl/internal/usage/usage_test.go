@@ -34,6 +34,8 @@ func TestScannerFindsTheUsageWhereverTheBodyIsSplit(t *testing.T) {
 		{"OpenAI, stream without include_usage", typeEvents, chatChunk + "data: [DONE]\n\n", 0, false},
 		{"OpenAI, stream of the Responses API", typeEvents, `data: {"response":{"usage":null}}` + "\r\n\r\n" +
 			`data: {"response":{"output":[{}],"usage":{"input_tokens":30,"output_tokens":12,"total_tokens":42}}}` + "\r\n\r\n", 42, true},
+		{"stream without a type", "", ": ping\n\n" + chatChunk + chatUsage, 42, true},
+		{"JSON without a type", "", "\n{\"usage\":\n{\"total_tokens\":42}}", 42, true},
 		{"cumulative counts", typeEvents, `data: {"usage":{"total_tokens":41}}` + "\n\n" + chatUsage, 42, true},
 
 		{"Anthropic", typeJSON,
@@ -84,13 +86,13 @@ func TestCallWithManyIterationsIsCounted(t *testing.T) {
 func scan(contentType, body string, size int) (tokens int64, final bool) {
 	s := NewScanner(contentType)
 	for piece := range slices.Chunk([]byte(body), size) {
-		s.Scan(piece)
+		s.Write(piece)
 	}
 	return s.Tokens()
 }
 
 func TestOtherContentIsNotScanned(t *testing.T) {
-	for _, contentType := range []string{"", "audio/mpeg", "application/octet-stream", "text/plain"} {
+	for _, contentType := range []string{"audio/mpeg", "application/octet-stream", "text/plain"} {
 		if NewScanner(contentType) != nil {
 			t.Errorf("%q has a scanner", contentType)
 		}
@@ -104,11 +106,11 @@ func TestMemoryDoesNotGrowWithTheBody(t *testing.T) {
 		runtime.ReadMemStats(&before)
 
 		s := NewScanner(contentType)
-		s.Scan([]byte(`{"message":{"usage":{"endless":"`))
+		s.Write([]byte(`{"message":{"usage":{"endless":"`))
 		for range 8 {
-			s.Scan(filler)
+			s.Write(filler)
 		}
-		s.Scan([]byte(`"}},"usage":{"total_tokens":42}}`))
+		s.Write([]byte(`"}},"usage":{"total_tokens":42}}`))
 
 		runtime.ReadMemStats(&after)
 		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 1<<20 {
