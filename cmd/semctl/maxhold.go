@@ -39,9 +39,19 @@ func logEndedHolders(ctx context.Context, out *printer, limits []settings.HoldLi
 				out.log(nil, fmt.Sprintf("%s %d more holders", subject, len(holders)-i))
 				break
 			}
-			out.log(append(event, holderObject(h)...), subject+" "+describeHolder(h))
+			text := subject + " " + describeHolder(h)
+			if h.Remaining == client.Forever {
+				text = describePersistentHolder(limit, h)
+			}
+			out.log(append(event, holderObject(h)...), text)
 		}
 	}
+}
+
+func describePersistentHolder(limit settings.HoldLimit, h client.HolderInfo) string {
+	return fmt.Sprintf("%s: max-hold %s does not end %s, unless it renews: it has no lease (PERSIST); to free it now: semctl release %s %s",
+		termtext.Quote(limit.Name), termtext.FormatDuration(limit.MaxHold), describeHolder(h),
+		termtext.Quote(shellQuote(limit.Name)), termtext.Quote(shellQuote(h.Holder)))
 }
 
 func describeHolder(h client.HolderInfo) string {
