@@ -85,10 +85,6 @@ func (a *app) reread() (*config, error) {
 		return nil, fmt.Errorf("--config %s: %w", c.file, errEmptyFile)
 	}
 
-	if isPipe(fresh.secretFile) {
-		fresh.cluster.PeerSecurity.Secret = c.cluster.PeerSecurity.Secret
-		fresh.secretFile = ""
-	}
 	fresh.log = c.log
 	if err := fresh.validate(); err != nil {
 		return nil, err

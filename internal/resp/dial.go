@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -50,7 +49,7 @@ func (d Dialer) For(address Address) Dialer {
 
 // ReadPassword returns the first line of a file. An empty first line is an error.
 func ReadPassword(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := secretfile.ReadFile(path)
 	if err != nil {
 		return "", fmt.Errorf("read the password file: %w", secretfile.HidePath(err))
 	}
@@ -70,7 +69,7 @@ type CAFile struct {
 
 // Read reads the file. If that fails, it returns the error together with the last pool that it has read successfully.
 func (f *CAFile) Read() (*x509.CertPool, error) {
-	pem, err := os.ReadFile(f.Path)
+	pem, err := secretfile.ReadFile(f.Path)
 	if err != nil {
 		return f.last.Load(), err
 	}

@@ -45,8 +45,16 @@ func CheckPassword(password string) error {
 	return nil
 }
 
-// Read returns the first line of a file, which may be a pipe. The line must not be empty or look like a comment.
+// Read returns the first line of a file, which must not be empty or look like a comment. It treats a pipe as [ReadFile] does.
 func Read(path string) (string, error) {
+	secret, err := readOnce(path, func(path string) ([]byte, error) {
+		line, err := readFirstLine(path)
+		return []byte(line), err
+	})
+	return string(secret), err
+}
+
+func readFirstLine(path string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return "", HidePath(err)

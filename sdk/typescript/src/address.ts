@@ -1,5 +1,5 @@
 // Addresses and logins. No error here quotes its input, because any piece of a malformed list can be a password.
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { isIPv6 } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import type { ClientOptions } from "./options.js";
@@ -135,8 +135,9 @@ function createLogin({ username, password, passwordFile }: ClientOptions, choice
   if (password && passwordFile) throw new TypeError(`set ${choices}, not both`);
   if (password) return new Login(username, () => password);
   if (passwordFile) {
-    readPassword(passwordFile); // reports a mistake now instead of at the first request
-    return new Login(username, () => readPassword(passwordFile));
+    const first = readPassword(passwordFile); // reports a mistake now instead of at the first request
+    const isPipe = !statSync(passwordFile).isFile(); // it can be read only once
+    return new Login(username, () => (isPipe ? first : readPassword(passwordFile)));
   }
   if (username) throw new TypeError(`a username requires a password; set ${choices}`);
   return undefined;

@@ -192,6 +192,10 @@ func TestLoginFromEnvironment(t *testing.T) {
 		d := f.ownProcess("SEMSERVER_USER=app", variable, "SEMSERVER_PASSWORD_FILE=")
 		d.newClient(f.T).hold("s").finish()
 
+		// A pipe can be read only once.
+		pipe := testutil.Pipe(f.T, password+"\n")
+		f.ownProcess("SEMSERVER_USER=app", "SEMSERVER_PASSWORD_FILE="+pipe).newClient(f.T).hold("s").finish()
+
 		// The constructor wins over the environment.
 		wantMisconfigured(d.newClient(f.T, "user=app", "password="+wrongPassword), "WRONGPASS")
 

@@ -160,6 +160,8 @@ def find_login(username: str | None, password: str | None, password_file: StrPat
         raise ValueError(f"cannot read the password file: {cause}") from None
     if password_file and not login.password:
         raise ValueError(f"the first line of the password file {os.fspath(password_file)!r} is empty")
+    if password_file and not os.path.isfile(password_file):
+        login.password_file = None  # a pipe can be read only once
     return login
 
 

@@ -58,12 +58,14 @@ final class Login {
 
     /** Reads the file once, so that a mistake is reported now instead of at the first request. */
     private static Login withPasswordFile(String user, Path passwordFile) {
+        String password;
         try {
-            readPassword(passwordFile);
+            password = readPassword(passwordFile);
         } catch (Failure e) {
             throw new IllegalArgumentException(e.getMessage(), e.getCause());
         }
-        return new Login(user, null, passwordFile);
+        boolean isPipe = !Files.isRegularFile(passwordFile); // it can be read only once
+        return isPipe ? withPassword(user, password) : new Login(user, null, passwordFile);
     }
 
     /**
