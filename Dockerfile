@@ -29,6 +29,8 @@ EXPOSE 7360 7362
 # docs/operation/install.md has the commands for a password.
 #
 # Without a password, HTTP clients that use the container's name also need SEMSERVER_ALLOW_HOST=NAME.
+#
+# A --config file overrides these three values. cmd/semserver/image.go repeats them for that.
 ENV SEMSERVER_LISTEN=0.0.0.0:7360 \
     SEMSERVER_HTTP=0.0.0.0:7362 \
     SEMSERVER_DATA_DIR=/data

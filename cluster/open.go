@@ -20,6 +20,9 @@ import (
 // ErrRemoved is the reason why a node that was removed from its cluster stops, and why Open rejects its directory.
 var ErrRemoved = storage.ErrRemoved
 
+// HasData reports whether a node has ever started in the data directory dir.
+func HasData(dir string) bool { return storage.Exists(dir) }
+
 // Open starts a node on its data directory. The node accepts requests at once, and holds them until the cluster
 // has a leader. The caller must call Close.
 func Open(cfg Config) (*Node, error) {

@@ -47,7 +47,7 @@ func configSchema(t *testing.T) string {
 	names := map[string][]string{} // quoted, by section
 	for _, section := range defaultConfig().flags() {
 		section.VisitAll(func(f *pflag.Flag) {
-			// The pod's arguments and the image's variables win over the file, so the server would ignore these keys.
+			// The pod's arguments win over the file, and its ports and its volume rely on the image's variables.
 			variable := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 			overridden := strings.Contains(pod, "--"+f.Name+"=") || strings.Contains(imageEnv, variable+"=")
 			if overridden || f.Hidden || lookupSetting(section, f.Name) == nil {

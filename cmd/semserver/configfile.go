@@ -94,6 +94,9 @@ func (c *config) setFromYAML(f *pflag.Flag, node *yaml.Node) error {
 	}
 	var values []string
 	for _, item := range items {
+		if item.Kind == yaml.AliasNode {
+			item = item.Alias
+		}
 		if item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
 			return errors.New("expected a single value")
 		}

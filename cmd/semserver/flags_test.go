@@ -27,7 +27,7 @@ func TestReference(t *testing.T) {
 		t.Errorf("%s is out of date; run this test with -update", path)
 	}
 	example := regexp.MustCompile("(?s)```yaml(.*?)```").FindStringSubmatch(intro)[1]
-	mustLoad(t, "--password-file= --config="+writeFile(t, example))
+	mustLoad(t, "--password-file="+writeFile(t, "secret")+" --config="+writeFile(t, example))
 }
 
 func flagTables() string {

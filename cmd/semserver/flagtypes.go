@@ -21,12 +21,24 @@ type flagValue struct {
 	placeholder string
 	defaultText string
 	repeatable  bool
+	nonEmpty    bool // an empty variable counts as unset, and any other empty value is an error
 	set         func(string) error
 }
 
-func (v flagValue) Type() string       { return v.placeholder }
-func (v flagValue) String() string     { return v.defaultText }
-func (v flagValue) Set(s string) error { return v.set(s) }
+func (v flagValue) Type() string   { return v.placeholder }
+func (v flagValue) String() string { return v.defaultText }
+
+func (v flagValue) Set(s string) error {
+	if v.nonEmpty && s == "" {
+		return errors.New("must not be empty; to do without it, leave it out")
+	}
+	return v.set(s)
+}
+
+func isNonEmpty(f *pflag.Flag) bool {
+	v, _ := f.Value.(flagValue)
+	return v.nonEmpty
+}
 
 func isRepeatable(f *pflag.Flag) bool {
 	v, _ := f.Value.(flagValue)
@@ -52,6 +64,15 @@ func text(p *string, placeholder string) flagValue {
 	return scalar(p, placeholder, "a value, not another flag", func(s string) (string, bool) {
 		return s, !strings.HasPrefix(s, "--")
 	})
+}
+
+// file returns a flag for a file to read. Each has logins, a secret or settings, which an unset shell variable must not
+// switch off.
+func file(p *string) flagValue { return nonEmpty(text(p, "FILE")) }
+
+func nonEmpty(v flagValue) flagValue {
+	v.nonEmpty = true
+	return v
 }
 
 func integer[T int | int64](p *T) flagValue {

@@ -220,3 +220,51 @@ func TestClientVariablesDoNotDisturbServer(t *testing.T) {
 
 	wantError(t, "cannot be combined", "--password-file=/of/the/server --acl-file="+aclFile)
 }
+
+// imageEnv returns the variables that the Dockerfile sets.
+func imageEnv(t *testing.T) []string {
+	dockerfile, err := os.ReadFile("../../Dockerfile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, env, _ := strings.Cut(string(dockerfile), "\nENV ")
+	env, _, _ = strings.Cut(env, "\n\n")
+	return strings.Fields(strings.ReplaceAll(env, `\`, ""))
+}
+
+func TestFileOverridesOnlyTheDefaultsOfTheImage(t *testing.T) {
+	dir := t.TempDir()
+	args := "--config " + writeFile(t, "listen: a:1\nhttp: ''\ndata-dir: "+dir)
+	settings := func(c *config, _ *testutil.LogBuffer) []string { return []string{c.listen, c.http, c.cluster.DataDir} }
+
+	equal(t, "without a file", settings(mustLoad(t, "", imageEnv(t)...)), []string{"0.0.0.0:7360", "0.0.0.0:7362", "/data"})
+	equal(t, "in the image", settings(mustLoad(t, args, imageEnv(t)...)), []string{"a:1", "", dir})
+	equal(t, "outside it", settings(mustLoad(t, args, "SEMSERVER_LISTEN=0.0.0.0:7360", "SEMSERVER_DATA_DIR=d")), []string{"0.0.0.0:7360", "", "d"})
+}
+
+func TestDataInTheDefaultDirectoryIsNotAbandoned(t *testing.T) {
+	empty, used := t.TempDir(), t.TempDir()
+	if err := os.WriteFile(filepath.Join(used, "raft.db"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for dirs, refused := range map[[2]string]bool{{used, empty}: true, {used, used}: false, {empty, empty}: false, {empty, used}: false} {
+		c, _ := mustLoad(t, "--data-dir="+dirs[1])
+		equal(t, "refused", c.checkAbandonedData(dirs[0]) != nil, refused)
+	}
+}
+
+func TestEmptyValueSwitchesNoLoginOff(t *testing.T) {
+	aclFile := writeFile(t, "user default off\nuser app on >secret ~* +@all\n")
+	c, _ := mustLoad(t, "--config "+writeFile(t, "acl-file: "+aclFile), "SEMSERVER_ACL_FILE=", "SEMSERVER_REDIS_PASSWORD_FILE=")
+	equal(t, "ACL file", c.aclFile, aclFile)
+
+	for _, name := range []string{"acl-file", "password-file", "tls-client-ca", "cluster-secret-file", "config"} {
+		wantError(t, "must not be empty", "--"+name+"=")
+	}
+	wantError(t, "must not be empty", "--config "+writeFile(t, "password-file: ''"))
+}
+
+func TestAliasInAList(t *testing.T) {
+	c, _ := mustLoad(t, "--config "+writeFile(t, "x-pattern: &pattern api*\nmetrics-match: [*pattern, db]"))
+	equal(t, "patterns", c.metrics.Patterns, []string{"api*", "db"})
+}

@@ -21,6 +21,12 @@ import (
 // ErrDamaged reports that a data directory has lost data that the node may have acknowledged.
 var ErrDamaged = errors.New("damaged")
 
+// Exists reports whether a store has been opened in dir.
+func Exists(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, stableFile))
+	return err == nil
+}
+
 // Open locks the data directory, checks its integrity and cleans up after a crash. It leaves the data in
 // a damaged directory unchanged and returns ErrDamaged. The caller must call Close.
 func Open(opts Options) (_ *Store, err error) {
