@@ -7,6 +7,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -36,7 +37,7 @@ func main() {
 		return
 	}
 	status := reportError(&a.out, cmd, err)
-	if errors.Is(err, errInterrupted) {
+	if errors.Is(err, errCtrlC) {
 		dieOfCtrlC()
 	}
 	os.Exit(status)
@@ -174,12 +175,25 @@ func (a *app) withSemaphore(cmd *cobra.Command, name string, body runFunc) error
 // the process. Signals that the parent ignores, as nohup does, stay ignored.
 func signalContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	signals := slices.DeleteFunc([]os.Signal{os.Interrupt, syscall.SIGHUP}, signal.Ignored)
-	signaled, stop := signal.NotifyContext(ctx, append(signals, syscall.SIGTERM)...)
+	received := make(chan os.Signal, 1)
+	signal.Notify(received, append(signals, syscall.SIGTERM)...)
 
 	ctx, cancel := context.WithCancelCause(ctx)
-	context.AfterFunc(signaled, func() {
-		stop() // restores the default action for the second signal
-		cancel(errInterrupted)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		cause := errInterrupted
+		select {
+		case sig := <-received:
+			if sig == os.Interrupt {
+				cause = errCtrlC
+			}
+		case <-ctx.Done():
+		}
+		signal.Stop(received) // restores the default action for the second signal
+		cancel(cause)
 	})
-	return ctx, stop
+	return ctx, func() {
+		cancel(nil)
+		watcher.Wait()
+	}
 }

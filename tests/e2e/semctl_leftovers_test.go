@@ -108,7 +108,7 @@ func TestSemctlStopsLeftoverButNotTheDaemonBesideIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := startJobServer(t)
-			script := fmt.Sprintf("exec >/dev/null 2>&1; %s; sh worker helper & until [ -s helper ]; do sleep 0.05; done; exit %d", jumpHosts, tt.exit)
+			script := fmt.Sprintf("exec >/dev/null 2>&1; %s; while sleep 0.02; do echo; done | sh worker helper & until [ -s helper ]; do sleep 0.05; done; exit %d", jumpHosts, tt.exit)
 			p := bashJob(t, s.Addr, "--grace 200ms "+tt.flags, script).start()
 			proxy := p.readPID("pid")
 			helper := p.readPID("helper")
@@ -171,14 +171,19 @@ func TestSemctlWaitForLeftoverCanBeEnded(t *testing.T) {
 }
 
 // A permit that ends must not let unfinished work pass for a success. A declared helper has no work.
-func TestSemctlStatusOfLeftoverAtMaxHold(t *testing.T) {
+func TestSemctlStatusOfLeftoverWhenThePermitEnds(t *testing.T) {
 	t.Parallel()
 	for flags, status := range map[string]int{"": 76, "--stop-leftovers": 0} {
 		t.Run(flags, func(t *testing.T) {
 			t.Parallel()
 			s := startJobServer(t)
-			s.do("SEM.RESIZE", "jobs", 1, "MAXHOLD", 10_000)
-			job(t, s.Addr, "--grace 1s "+flags, "sleep 300 &").start().wantExit(status)
+			p := job(t, s.Addr, "--lease 12s --grace 6s "+flags, "sh worker pid & echo $$ >script"+awaitPID).withFile("worker", worker).start()
+			p.readPID("pid")
+			awaitDeath(t, p.readPID("script"))
+
+			s.do("SEM.DELETE", "jobs", "FORCE")
+
+			p.wantExit(status).awaitOutput("permit lost")
 		})
 	}
 }

@@ -17,7 +17,7 @@ func processTable() map[int]process { return nil }
 
 func readProcess(int) (p process, exists bool) { return process{}, false }
 
-func (*scope) separateDaemons(all []process) (others, daemons []process) { return all, nil }
+func (*scope) separateDaemons() (others, daemons []process) { return nil, nil }
 
 func isSetUID(int) bool { return false }
 

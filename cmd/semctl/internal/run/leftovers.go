@@ -14,12 +14,13 @@ func (s *scope) leftovers() []process {
 	// A search misses a process whose parent starts it and exits meanwhile. So only two equal searches prove that none is left.
 	var previous map[int]uint64
 	for round := range maxRounds {
-		found, _ := s.separateDaemons(s.survivors())
+		found, _ := s.separateDaemons()
 		if len(found) > 0 {
 			slices.SortFunc(found, func(a, b process) int { return cmp.Or(cmp.Compare(a.start, b.start), a.pid-b.pid) })
 			return found
 		}
-		if round > 0 && maps.Equal(previous, s.known) && !s.hasUnseenGroup() {
+		hasUnseenGroup := s.Group != 0 && len(s.known) == 0 // as without /proc
+		if round > 0 && maps.Equal(previous, s.known) && !hasUnseenGroup {
 			return nil
 		}
 		previous = s.known
@@ -29,7 +30,7 @@ func (s *scope) leftovers() []process {
 
 // spareDaemonsInGroup takes the daemons that separateDaemons finds out of the scope.
 func (s *scope) spareDaemonsInGroup() {
-	_, daemons := s.separateDaemons(s.survivors())
+	_, daemons := s.separateDaemons()
 	if len(daemons) == 0 {
 		return
 	}

@@ -8,14 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// separateDaemons finds the daemons among processes of the scope. They have stayed in it only because their authors have
+// separateDaemons finds the daemons among the survivors. They have stayed in it only because their authors have
 // left out setsid(2), and a job starts them without any "&". There are two kinds:
 //
 //   - A server on a Unix socket whose output nobody can read, such as the credential cache of git.
 //   - Whatever reads its input from a daemon, such as the ProxyJump of a shared ssh connection.
 //
 // The answer holds only for now, because a daemon can close its end of a pipe.
-func (s *scope) separateDaemons(processes []process) (others, daemons []process) {
+func (s *scope) separateDaemons() (others, daemons []process) {
+	table := s.search() // only one, or a process that starts in between would seem to be outside the scope
+	processes := s.survivors(table)
+
 	fed := map[string]bool{} // the pipes that a daemon can write to
 	addPipesOf := func(pid int) {
 		for target, writable := range openFiles(pid) {
@@ -24,8 +27,7 @@ func (s *scope) separateDaemons(processes []process) (others, daemons []process)
 	}
 
 	wholeJob := scope{Marker: s.Marker, Reaper: s.Reaper, Watchdog: s.Watchdog}
-	wholeJob.search()
-	for pid := range wholeJob.known {
+	for pid := range wholeJob.members(table) {
 		if _, inScope := s.known[pid]; !inScope {
 			addPipesOf(pid)
 		}

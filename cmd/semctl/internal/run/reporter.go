@@ -177,7 +177,7 @@ func (r *reporter) waitingFor(leftovers []process, limit time.Duration) {
 	}
 
 	e := event{Event: "working", PID: oldest.pid, Command: termtext.Bytes(oldest.name), RemainingMS: limit.Milliseconds()}
-	r.printf(e, "the command exited with status 0; waiting for process %s for up to %s (if that is only a helper, use --stop-leftovers)",
+	r.printf(e, "the command exited with status 0; waiting for process %s for up to %s (to stop mere helpers, use --stop-leftovers)",
 		names, termtext.FormatDuration(limit))
 }
 
