@@ -157,7 +157,7 @@ func (opts *proxyOptions) defineFlags(a *app, cmd *cobra.Command) {
 	flags.StringVar(&opts.request.label, "label", "", "`text` to show in lists of holders and waiters (default: method and caller's address)")
 
 	define(flags, &config.Headers.Group, "group-header", "", parseHeaderName, "`header` that names the tenant; groups share the permits fairly")
-	flags.BoolVar(&config.Headers.HashGroup, "group-hash", false, "hash the value of --group-header; use it for secrets such as API keys")
+	flags.BoolVar(&config.Headers.HashGroup, "group-hash", false, "hash the value of --group-header; use it for secrets such as API keys, and =false for a header that only looks like one")
 	define(flags, &config.Headers.Priority, "priority-header", "", parseHeaderName, "`header` with a head start in the group's queue, such as 30s")
 	define(flags, &config.Headers.Cost, "cost-header", "", parseHeaderName, "`header` with the request's estimated cost")
 	flags.StringVar(&opts.request.group, "group", "", "group `name` if --group-header is absent")

@@ -4,11 +4,11 @@ import (
 	"hash/maphash"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/client/semhttp"
 	"github.com/semserver/semserver/cmd/semctl/internal/usage"
 )
 
@@ -21,10 +21,14 @@ const (
 	maxModels = 1024
 )
 
-// mayNeedUsageOption reports whether r may be a request for a stream that reports its usage only on demand, and may be edited.
-func (s *sender) mayNeedUsageOption(r *http.Request) bool {
+// editFor returns how to ask for the usage of a call, or nil if it needs no such edit or cannot have one.
+func editFor(r *http.Request) *usage.Edit {
+	body := semhttp.PeekBody(r)
 	path := strings.ToLower(strings.TrimRight(r.URL.Path, "/"))
-	return s.config.CostFromUsage && isPost(r) && strings.HasSuffix(path, "/completions") && !isSigned(r)
+	if body == nil || !strings.HasSuffix(path, "/completions") || isSigned(r) {
+		return nil
+	}
+	return usage.Ask(body)
 }
 
 // isSigned reports whether r has a digest or a signature that any edit of its body could break.
@@ -39,49 +43,42 @@ func isSigned(r *http.Request) bool {
 	return strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-")
 }
 
-// sendCompletion sends a request for an OpenAI completion. If that streams, and there is memory for its body, it asks for
-// the usage on the caller's behalf.
-func (s *sender) sendCompletion(r *http.Request, body *bodyCopy) (*http.Response, error) {
-	whole, err := body.readWhole()
-	if err != nil {
-		return nil, err
-	}
-
-	edited, model := usage.Ask(whole)
-	id := s.models.id(r.URL.Path, model)
-	if edited == nil || s.models.rejects(id) {
+// sendEdited sends a request for an OpenAI stream, and asks for the usage on the caller's behalf.
+func (s *sender) sendEdited(r *http.Request, body *bodyCopy, edit *usage.Edit) (*http.Response, error) {
+	meter := &exchangeOf(r).meter
+	id := s.models.id(r.URL.Path, edit.Model)
+	if s.models.rejects(id) {
 		return s.send(r, body, s.pool.RoundTrip)
 	}
 
-	// This reads nothing from the copy, which therefore lasts until the response.
+	body.pinned = true
 	resp, err := s.send(r, body, func(out *http.Request) (*http.Response, error) {
-		out.Body = io.NopCloser(new(slices.Clone(edited)))
-		out.ContentLength = 0
-		for _, piece := range edited {
-			out.ContentLength += int64(len(piece))
+		out.Body = io.NopCloser(edit.Apply(out.Body))
+		if out.ContentLength > 0 {
+			out.ContentLength += edit.Growth()
 		}
 		return s.pool.RoundTrip(out)
 	})
 	if err != nil {
 		return nil, err
 	}
-
-	switch resp.StatusCode {
-	case http.StatusBadRequest, http.StatusUnprocessableEntity:
-		_ = resp.Body.Close() // the next response takes its place
-		return s.sendWithoutOption(r, body, id)
-	case http.StatusOK:
+	if resp.StatusCode == http.StatusOK {
 		s.models.noteAcceptance(id)
-		exchangeOf(r).meter.askedForUsage = true
+		meter.askedForUsage = true
 	}
-	return resp, nil
-}
+	if resp.StatusCode != http.StatusBadRequest && resp.StatusCode != http.StatusUnprocessableEntity {
+		return resp, nil
+	}
 
-// sendWithoutOption sends the caller's own body, after the upstream has rejected the edited one.
-func (s *sender) sendWithoutOption(r *http.Request, body *bodyCopy, id modelID) (*http.Response, error) {
-	exchangeOf(r).meter.connected.Store(false) // a rejected request costs nothing
+	// Without a copy, only the caller can repeat the request. It must not meet the same rejection then.
+	if !body.isIntact() {
+		s.models.noteRejection(id)
+		return resp, nil
+	}
+	_ = resp.Body.Close()        // the next response takes its place
+	meter.connected.Store(false) // a rejected request costs nothing
 
-	resp, err := s.sendAgain(r, body)
+	resp, err = s.sendAgain(r, body)
 	if err == nil && resp.StatusCode == http.StatusOK {
 		s.models.noteRejection(id)
 		s.warnings.Warn("the upstream rejects stream_options.include_usage, so a stream that reports no usage is charged by the size of its text")

@@ -76,15 +76,16 @@ func TestStreamIsChargedItsUsageAlthoughTheCallerHasNotAskedForIt(t *testing.T) 
 		cost             int64
 		unchanged        bool
 	}{
-		{"default", chatPath, chat("m"), 1, firstChunk + lastChunk, 42, false},
-		{"old API", "/v1/completions", chat("m"), 1, firstChunk + lastChunk, 42, false},
+		{"default", chatPath, chat("m"), 1 << 20, firstChunk + lastChunk, 42, false},
+		{"old API", "/v1/completions", chat("m"), 1 << 20, firstChunk + lastChunk, 42, false},
 		{"long prompt", chatPath, `{` + prompt + `,"stream":true}`, 64 << 20, firstChunk + lastChunk, 42, false},
-		{"no room for a copy", chatPath, `{` + prompt + `,"stream":true}`, 1, firstChunk + lastChunk, 100_003, true},
+		{"no room for a copy", chatPath, `{` + prompt + `,"stream":true}`, 1 << 20, firstChunk + lastChunk, 42, false},
+		{"no room for the body", chatPath, `{` + prompt + `,"stream":true}`, 1, firstChunk + lastChunk, 100_003, true},
 		{"no room and no stream", chatPath, `{` + prompt + `}`, 1, usageOf42, 42, true},
 
-		{"caller asks", chatPath, `{"stream_options":{"include_usage":true},"stream":true}`, 1, firstChunk + usageChunk + lastChunk, 42, true},
+		{"caller asks", chatPath, `{"stream_options":{"include_usage":true},"stream":true}`, 1 << 20, firstChunk + usageChunk + lastChunk, 42, true},
 		{"no stream", chatPath, `{` + prompt + `}`, 64 << 20, usageOf42, 42, true},
-		{"other API", "/v1/messages", chat("m"), 1, firstChunk + lastChunk, estimate, true},
+		{"other API", "/v1/messages", chat("m"), 1 << 20, firstChunk + lastChunk, estimate, true},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -194,6 +195,15 @@ func TestVendorThatRejectsTheOptionGetsTheCallersOwnBody(t *testing.T) {
 			f.wantCost(5, 2*estimate+42)
 		})
 	}
+}
+
+func TestRetryOfARejectedBodyWithoutACopySucceeds(t *testing.T) {
+	v := &vendor{rejection: http.StatusUnprocessableEntity}
+	f := start(t, v.serve, withUsage, func(c *Config) { c.MaxBufferBytes = 1 << 20 })
+	large := fmt.Sprintf(`{"model":"strict","messages":%q,"stream":true}`, strings.Repeat("the ", 100_000))
+
+	f.post(chatPath, large).want(v.rejection, "rejected with option: true")
+	f.post(chatPath, large).want(http.StatusOK, firstChunk+lastChunk)
 }
 
 func TestChunkIsHiddenInAStreamWithoutContentType(t *testing.T) {

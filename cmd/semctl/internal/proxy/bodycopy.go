@@ -3,7 +3,6 @@ package proxy
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -30,8 +29,6 @@ type copyAccount struct {
 	mu   sync.Mutex
 	free int64 // never negative
 }
-
-func newCopyAccount(maxBufferBytes int64) *copyAccount { return &copyAccount{free: maxBufferBytes / 4} }
 
 // reserve takes more bytes for a copy that already has some, and reports whether that was allowed.
 func (a *copyAccount) reserve(has, more int64) bool {
@@ -60,6 +57,7 @@ type bodyCopy struct {
 
 	mu      sync.Mutex
 	keeping bool
+	pinned  bool        // the copy is kept however long the response takes; set before the first read
 	err     error       // with which the source has ended; io.EOF if it is complete
 	expiry  *time.Timer // calls drop; nil until a reader has reached the end
 
@@ -75,30 +73,6 @@ func (c *bodyCopy) keepForRefusal() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.keeping = true
-}
-
-// readWhole returns the body, or nil if there is no memory for all of it. Call it before any other method.
-func (c *bodyCopy) readWhole() ([]byte, error) {
-	buffer := make([]byte, copyBufferBytes)
-	hasRoom := true
-	for hasRoom && c.err == nil {
-		var n int
-		n, c.err = c.source.Read(buffer)
-		if n > 0 {
-			c.blocks = append(c.blocks, bytes.Clone(buffer[:n]))
-			hasRoom = c.reserve(n)
-		}
-	}
-
-	switch {
-	case c.err == nil:
-		return nil, nil
-	case !errors.Is(c.err, io.EOF):
-		return nil, fmt.Errorf("read the body: %w", c.err)
-	case len(c.blocks) != 1:
-		c.blocks = net.Buffers{bytes.Join(c.blocks, nil)}
-	}
-	return c.blocks[0], nil
 }
 
 // isIntact reports whether a new reader would get the whole body.
@@ -152,14 +126,15 @@ func (c *bodyCopy) readSource(p []byte) (int, error) {
 		c.err = err
 	}
 
-	if c.lost || !c.keeping || !c.reserve(n) {
+	isWanted := c.keeping || c.pinned
+	if c.lost || !isWanted || !c.reserve(n) {
 		c.dropLocked()
 		return n, c.err
 	}
 	if n > 0 {
 		c.blocks = append(c.blocks, bytes.Clone(p[:n]))
 	}
-	if c.err != nil && c.expiry == nil {
+	if c.err != nil && c.expiry == nil && !c.pinned {
 		c.expiry = time.AfterFunc(refusalWindow, c.drop)
 	}
 	return n, c.err

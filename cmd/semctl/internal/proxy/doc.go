@@ -20,6 +20,5 @@
 //	ready.go     whether acquires can succeed
 //	monitor.go   probes and metrics
 //
-// The proxy has one upstream. Routing, retries, logins and parsing of requests are a gateway's job.
-// Finding out what a model call costs is the one exception.
+// The proxy has one upstream. Routing, retries, logins and parsing are a gateway's job, apart from the cost of a model call.
 package proxy

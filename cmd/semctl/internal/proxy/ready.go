@@ -50,6 +50,8 @@ type checker struct {
 	mistake atomic.Pointer[error] // the result of the last check; the pointer is never nil
 	suspect atomic.Bool           // an acquire has failed in a way that a mistake would explain
 
+	metNoSemaphore atomic.Bool // a request has failed with NOSEM, so no template creates a missing semaphore
+
 	// passed has an entry for each semaphore whose trial has succeeded. The value says whether it existed then. Only run uses it.
 	passed map[string]bool
 }
@@ -139,8 +141,7 @@ func (c *checker) checkLimit(ctx context.Context, limit semhttp.Limit) error {
 		// ignore templates, and overrule a later --capacity. If the semaphore is deleted later, the next request creates it.
 		permits = 1
 	}
-	seemsMisspelled := missing && demand.Capacity == 0 && !hasPassed
-	err = c.tryAnyGroup(ctx, limit, permits, seemsMisspelled)
+	err = c.tryAnyGroup(ctx, limit, permits, missing && c.metNoSemaphore.Load())
 	if errors.Is(err, client.ErrNoSemaphore) {
 		return errors.New("it does not exist; " + c.noSemaphoreHint())
 	}
@@ -169,8 +170,8 @@ func (c *checker) checkSize(demand client.Demand, info client.Info) error {
 
 // tryAnyGroup is try for the groups that a header may name. The user's %G rules may allow neither trialGroup nor the default
 // group. Each then gets a refusal of its own, unlike with any other missing permission. But the server has not looked for
-// the semaphore, so seemsMisspelled decides.
-func (c *checker) tryAnyGroup(ctx context.Context, limit semhttp.Limit, permits int64, seemsMisspelled bool) error {
+// the semaphore, so isMissing decides.
+func (c *checker) tryAnyGroup(ctx context.Context, limit semhttp.Limit, permits int64, isMissing bool) error {
 	if c.config.Headers.Group == "" {
 		return c.try(ctx, limit, permits)
 	}
@@ -184,7 +185,7 @@ func (c *checker) tryAnyGroup(ctx context.Context, limit semhttp.Limit, permits 
 	switch {
 	case !errors.Is(second, denied), second.Error() == first.Error():
 		return second
-	case seemsMisspelled:
+	case isMissing:
 		return client.ErrNoSemaphore
 	default:
 		return nil

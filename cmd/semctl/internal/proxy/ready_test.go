@@ -120,6 +120,10 @@ func TestReadyWithRulesForGroups(t *testing.T) {
 				c.Headers.Group = "X-Tenant"
 			})
 
+			if test.semaphore == "misspelled" {
+				f.awaitReadyz(http.StatusOK, "ok") // a template might create it
+				f.send("GET /", "X-Tenant: acme").want(http.StatusInternalServerError, "")
+			}
 			f.awaitReadyz(test.status, test.text)
 		})
 	}

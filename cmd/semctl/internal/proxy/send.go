@@ -58,7 +58,7 @@ func newSender(config *Config, warnings *loglimit.Limiter) *sender {
 		config:   config,
 		warnings: warnings,
 		pool:     newTransport(config),
-		copies:   newCopyAccount(config.MaxBufferBytes),
+		copies:   &copyAccount{free: config.MaxBufferBytes / 4},
 		models:   newModelRecord(),
 	}
 }
@@ -129,8 +129,8 @@ func (s *sender) RoundTrip(r *http.Request) (*http.Response, error) {
 
 	body := &bodyCopy{source: r.Body, account: s.copies}
 	defer body.drop()
-	if s.mayNeedUsageOption(r) {
-		return s.sendCompletion(r, body)
+	if edit := exchangeOf(r).meter.edit; edit != nil {
+		return s.sendEdited(r, body, edit)
 	}
 	return s.send(r, body, s.pool.RoundTrip)
 }

@@ -19,6 +19,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/cmd/semctl/internal/usage"
 	"github.com/semserver/semserver/internal/loglimit"
 )
 
@@ -284,7 +285,7 @@ func TestDroppedRequestIsRepeatedOnceOnANewConnection(t *testing.T) {
 
 func TestNothingIsRepeatedForACallerThatHasLeft(t *testing.T) {
 	// sendForNobody sends a request whose caller has hung up just after the forwarding began.
-	sendForNobody := func(t *testing.T, useUpstream func(*Config), method string, body io.Reader) {
+	sendForNobody := func(t *testing.T, useUpstream func(*Config), method string, body io.Reader, edit *usage.Edit) {
 		config := &Config{CostFromUsage: true}
 		useUpstream(config)
 		s := newSender(config, loglimit.New(slog.New(slog.DiscardHandler), time.Minute))
@@ -294,7 +295,10 @@ func TestNothingIsRepeatedForACallerThatHasLeft(t *testing.T) {
 		hangUp()
 		ctx, cancel := context.WithCancelCause(t.Context())
 		defer cancel(nil)
-		ctx = context.WithValue(ctx, exchangeKey{}, &exchange{hangUp: &hangUpWatch{caller: caller, cancel: cancel}})
+		ctx = context.WithValue(ctx, exchangeKey{}, &exchange{
+			hangUp: &hangUpWatch{caller: caller, cancel: cancel},
+			meter:  meter{edit: edit},
+		})
 
 		r := must(http.NewRequestWithContext(ctx, method, config.Upstream.String()+chatPath, body))
 		r.GetBody = nil // as in a request that a server has received
@@ -317,7 +321,7 @@ func TestNothingIsRepeatedForACallerThatHasLeft(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			upstream := &scriptedHTTP2{script: []reaction{test.first, echoBody}}
-			sendForNobody(t, upstream.start(t), test.method, test.body)
+			sendForNobody(t, upstream.start(t), test.method, test.body, nil)
 			if got := upstream.requests.Load(); got != 1 {
 				t.Errorf("the upstream got %d requests", got)
 			}
@@ -327,7 +331,7 @@ func TestNothingIsRepeatedForACallerThatHasLeft(t *testing.T) {
 		v := &vendor{rejection: http.StatusBadRequest}
 		server := httptest.NewTLSServer(http.HandlerFunc(v.serve))
 		defer server.Close()
-		sendForNobody(t, useTLSUpstream(server), http.MethodPost, strings.NewReader(chat("strict")))
+		sendForNobody(t, useTLSUpstream(server), http.MethodPost, strings.NewReader(chat("strict")), usage.Ask(strings.NewReader(chat("strict"))))
 		if got := v.takeBodies(); len(got) != 1 {
 			t.Errorf("the upstream got %q", got)
 		}

@@ -65,7 +65,7 @@ func TestResponseDecidesTheCost(t *testing.T) {
 		{"stream", true, answer(200, "text/event-stream", "data: "+usageOf42+"\n\n"), 42, 0, false},
 		{"above the estimate", true, answer(200, "application/json", `{"usage":{"input_tokens":20000}}`), 20_000, 0, false},
 		{"no usage", true, answer(200, "text/event-stream", "data: "+noUsage+"\n\n"), estimate, 1, true},
-		{"not JSON", true, answer(200, "text/plain", usageOf42), estimate, 1, true},
+		{"not JSON", true, answer(200, "text/html", usageOf42), estimate, 1, true},
 		{"401", true, answer(401, "application/json", usageOf42), 0, 0, false},
 		{"307", true, answer(307, "application/json", noUsage), 0, 0, false},
 		{"529", true, answer(529, "application/json", noUsage), 0, 0, false},
@@ -135,7 +135,7 @@ func TestOnlyAPostUsesTokens(t *testing.T) {
 		f := start(t, upgraded(echo), withEstimate, withUsage, func(c *Config) { c.Exempt = []string{"/"} })
 		f.setBudget(50_000)
 
-		f.send("GET /v1/responses", "Connection: Upgrade", "Upgrade: websocket").want(http.StatusBadRequest, "uncharged with --exempt")
+		f.send("GET /v1/responses", "Connection: Upgrade", "Upgrade: websocket").want(http.StatusBadRequest, "with --exempt PATH")
 		f.upgrade().Close()
 
 		f.wantCost(0, 0)
@@ -159,12 +159,14 @@ func TestCallWithoutUsageCostsItsTextUnlessItIsCompleteAndNoStream(t *testing.T)
 		upstream http.HandlerFunc
 		cost     int64
 	}{
-		"count_tokens":    {answer(200, "application/json", `{"input_tokens":30000}`), estimate},
-		"audio":           {answer(200, "audio/mpeg", "ID3"), estimate},
-		"an error":        {answer(500, "text/event-stream", firstChunk), 0},
-		"a stream":        {answer(200, "text/event-stream", strings.Repeat(firstChunk, 10)+lastChunk), longPromptTokens + 5},
-		"reported prompt": {answer(200, "text/event-stream", `data: {"message":{"usage":{"input_tokens":20000}}}`+"\n"), 20_000},
-		"broken off":      {brokenOff, longPromptTokens},
+		"count_tokens":     {answer(200, "application/json", `{"input_tokens":30000}`), estimate},
+		"audio":            {answer(200, "audio/mpeg", "ID3"), estimate},
+		"a word":           {answer(200, "", "OK"), estimate},
+		"a stream as text": {answer(200, "text/plain", firstChunk), longPromptTokens},
+		"an error":         {answer(500, "text/event-stream", firstChunk), 0},
+		"a stream":         {answer(200, "text/event-stream", strings.Repeat(firstChunk, 10)+lastChunk), longPromptTokens + 5},
+		"reported prompt":  {answer(200, "text/event-stream", `data: {"message":{"usage":{"input_tokens":20000}}}`+"\n"), 20_000},
+		"broken off":       {brokenOff, longPromptTokens},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := start(t, test.upstream, withEstimate, withUsage)
@@ -203,6 +205,7 @@ func TestCallerThatLeavesBeforeTheResponsePays(t *testing.T) {
 
 			c.Close()
 			if test.patience > 0 {
+				time.Sleep(100 * time.Millisecond) // the proxy should notice the hang-up first
 				close(respond)
 			}
 
@@ -212,6 +215,24 @@ func TestCallerThatLeavesBeforeTheResponsePays(t *testing.T) {
 }
 
 func withUsageTimeout(d time.Duration) func(*Config) { return func(c *Config) { c.UsageTimeout = d } }
+
+func TestStreamThatGoesOnEndsSoonAfterItsCaller(t *testing.T) {
+	f := start(t, func(w http.ResponseWriter, r *http.Request) {
+		answer(200, "text/event-stream", "")(w, r)
+		for r.Context().Err() == nil {
+			io.WriteString(w, "data: {}\n\n")
+			w.(http.Flusher).Flush()
+			time.Sleep(time.Millisecond)
+		}
+	}, withEstimate, withUsage, withUsageTimeout(100*time.Millisecond))
+	f.setBudget(50_000)
+	c := f.post("/", longPrompt())
+	c.response()
+
+	c.Close()
+
+	f.wantCost(1, longPromptTokens)
+}
 
 func TestUsageThatFollowsAHangUpIsCharged(t *testing.T) {
 	left := make(chan struct{})

@@ -96,7 +96,7 @@ func (p *Proxy) rewrite(r *httputil.ProxyRequest) {
 	p.config.Headers.removeForgeries(r.Out.Trailer)
 	setPermitHeaders(r.Out.Header, semhttp.Permits(r.In.Context()))
 
-	p.meterRequest(r.Out)
+	p.meterRequest(r.In, r.Out)
 }
 
 // escapeInvalid escapes the bytes that a URL's path must not contain, but that callers send all the same. If there is one,

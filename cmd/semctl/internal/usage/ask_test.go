@@ -1,7 +1,6 @@
 package usage
 
 import (
-	"bytes"
 	"encoding/json"
 	"io"
 	"reflect"
@@ -11,6 +10,19 @@ import (
 )
 
 const option = `"stream_options":{"include_usage":true}`
+
+// ask returns the edited body, or nil. It panics if the body has another length than promised.
+func ask(body string) []byte {
+	edit := Ask(strings.NewReader(body))
+	if edit == nil {
+		return nil
+	}
+	edited, _ := io.ReadAll(edit.Apply(strings.NewReader(body)))
+	if int64(len(edited)-len(body)) != edit.Growth() {
+		panic("wrong growth")
+	}
+	return edited
+}
 
 // wantFiltered checks what a filter makes of a text that arrives at once, and byte by byte.
 func wantFiltered(t *testing.T, filter func(io.Reader) io.Reader, text, want string) {
@@ -46,7 +58,7 @@ func TestAskAddsTheOptionOnlyToAStream(t *testing.T) {
 		`[{"stream":true}]`:                                          same,
 		`{}`:                                                         same,
 	} {
-		if edited, _ := Ask([]byte(body)); string(bytes.Join(edited, nil)) != want {
+		if edited := ask(body); string(edited) != want {
 			t.Errorf("%.200q\nbecame %.200q,\nwant   %.200q", body, edited, want)
 		}
 	}
@@ -56,11 +68,10 @@ func FuzzAskChangesNothingElse(f *testing.F) {
 	f.Add(`{"stream_options":{"a":"<"},"stream":true,"b":[{"c":"\\"}]}`)
 	f.Add(`{"stream_options":{},"stream_options":null,"stream":false}`)
 	f.Fuzz(func(t *testing.T, body string) {
-		pieces, _ := Ask([]byte(body))
-		edited := bytes.Join(pieces, nil)
+		edited := ask(body)
 
 		var got, want map[string]any
-		if pieces == nil || json.Unmarshal([]byte(body), &want) != nil {
+		if edited == nil || json.Unmarshal([]byte(body), &want) != nil {
 			return
 		}
 		if err := json.Unmarshal(edited, &got); err != nil {

@@ -15,62 +15,69 @@ const (
 	// maxWordBytes tells text from an image, a sound or a file. These travel as base64, which has no spaces.
 	maxWordBytes = 256
 
-	// maxPromptBytes limits the work for a body, which may be compressed a thousandfold. No model takes that much.
-	maxPromptBytes = 256 << 20
+	// minLineBytes is below the length of the lines into which some encoders break base64.
+	minLineBytes = 56
+
+	// maxPromptBytes limits the work for a body, which may be compressed a thousandfold. No model takes that much text.
+	maxPromptBytes = 32 << 20
 )
 
 // text measures the text in a JSON string. The zero value is ready for use.
 type text struct {
-	bytes   int64 // of the words that have ended, and of one space after each
+	bytes   int64 // of the words that have ended, and of what separates them
 	word    int64 // bytes of the current run of base64 characters
+	line    int64 // word at the latest line break
 	escaped bool  // the previous byte began an escape
 	digits  int   // that are still to come in an escape such as \u00e4
 }
 
-// add handles a byte after the opening quote of a string, and reports whether it is the closing one.
-func (t *text) add(c byte) (closes bool) {
-	switch {
-	case t.digits == 4 && c != '0': // Chinese, for example, which has no spaces, and three bytes in UTF-8
-		t.digits--
-		t.endWord()
-		t.bytes += 3
-	case t.digits == 4: // a letter, or the plus sign of base64, which some encoders escape
-		t.digits--
-		t.word++
-	case t.digits > 0:
-		t.digits--
-	case t.escaped && c == 'u':
-		t.escaped = false
-		t.digits = 4
-	case t.escaped: // encoders break base64 into lines, and escape its slashes
-		t.escaped = false
-		t.word++
-	case c == '\\':
-		t.escaped = true
-	case c == '"':
-		t.endWord()
-		return true
-	case isBase64(c):
-		t.word++
-	case c == ' ' && t.word == 0: // indentation takes few tokens
-	default:
-		t.endWord()
-		t.bytes++
+// scan reads bytes that follow the opening quote of the string. It returns how many come before the closing one.
+func (t *text) scan(p []byte) int {
+	for i, c := range p {
+		switch {
+		case t.escaped || t.digits > 0:
+			t.scanEscape(c)
+		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '/' <= c && c <= '9', c == '+', c == '-', c == '_':
+			t.word++
+		case c == '\\':
+			t.escaped = true
+		case c == '"':
+			t.endWord(0)
+			return i
+		case c != ' ' || t.word > 0: // indentation takes few tokens
+			t.endWord(1)
+		}
 	}
-	return false
+	return len(p)
 }
 
-func (t *text) endWord() {
+func (t *text) scanEscape(c byte) {
+	isLineBreak := c == 'n' || c == 'r'
+	switch {
+	case t.digits == 4 && c != '0': // Chinese, for example, which has no spaces, and three bytes in UTF-8
+		t.endWord(3)
+	case t.digits == 4, c == '/': // a letter, or one of the signs of base64 that some encoders escape
+		t.word++
+	case t.digits > 0:
+	case c == 'u':
+		t.digits = 5
+	case isLineBreak && t.word > 0 && (t.word == t.line || t.word-t.line >= minLineBytes):
+		t.line = t.word
+	default:
+		t.endWord(1)
+	}
+	t.escaped = false
+	t.digits = max(0, t.digits-1)
+}
+
+// endWord counts the current word, unless that is base64, and the bytes that follow it.
+func (t *text) endWord(following int64) {
 	if t.word <= maxWordBytes {
 		t.bytes += t.word
 	}
+	t.bytes += following
 	t.word = 0
-}
-
-func isBase64(c byte) bool {
-	isLetter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
-	isDigit := '0' <= c && c <= '9'
-	return isLetter || isDigit || c == '+' || c == '/' || c == '-' || c == '_'
+	t.line = 0
 }
 
 // Prompt estimates the tokens of a request from the text in its JSON body. Any other body has none, such as an upload.

@@ -33,8 +33,9 @@ const (
 // Scanner finds the usage in the body of one response. It is not safe for concurrent use.
 type Scanner struct {
 	isRequest bool // all strings are text, and not only the output in a stream
-	isStream  bool // one JSON document per line, as in server-sent events
-	undecided bool // the body has no Content-Type, and only white space so far
+	byLines   bool // one JSON document per line, as in server-sent events
+	isStream  bool // the Content-Type says so, or such a line has appeared
+	undecided bool // the body may be JSON or a stream, and only white space so far
 	document  document
 	textBytes int64
 
@@ -64,10 +65,10 @@ type document struct {
 func NewScanner(contentType string) *Scanner {
 	mediaType, _, _ := mime.ParseMediaType(contentType) // empty if it is invalid
 	switch {
-	case mediaType == "":
+	case mediaType == "", mediaType == "text/plain": // a gateway gives this type to a stream that has none
 		return &Scanner{undecided: true}
-	case mediaType == "text/event-stream", mediaType == "application/x-ndjson":
-		return &Scanner{isStream: true}
+	case mediaType == "text/event-stream", mediaType == "application/x-ndjson", strings.HasSuffix(mediaType, ".eventstream"):
+		return &Scanner{byLines: true, isStream: true}
 	case strings.HasSuffix(mediaType, "json"):
 		return &Scanner{}
 	default:
@@ -93,11 +94,11 @@ func (s *Scanner) Estimate(prompt int64) int64 {
 func (s *Scanner) Write(p []byte) (int, error) {
 	if start := bytes.TrimLeft(p, " \t\r\n\ufeff"); s.undecided && len(start) > 0 {
 		s.undecided = false
-		s.isStream = start[0] != '{' && start[0] != '['
+		s.byLines = start[0] != '{' && start[0] != '['
 	}
 
 	switch {
-	case !s.isStream:
+	case !s.byLines:
 		s.scanJSON(p)
 	case !s.isRequest:
 		for line := range bytes.Lines(p) {
@@ -113,14 +114,16 @@ func (s *Scanner) Write(p []byte) (int, error) {
 // scanJSON advances in the document. It ignores what is outside of all braces, such as "data:".
 func (s *Scanner) scanJSON(p []byte) {
 	d := &s.document
-	for _, c := range p {
-		if d.objectDepth > 0 {
-			d.keep(c)
+	for len(p) > 0 {
+		if d.inString {
+			p = p[s.scanString(p):]
+			continue
 		}
+		d.keep(p[:1])
+		c := p[0]
+		p = p[1:]
 
 		switch {
-		case d.inString:
-			s.scanString(c)
 		case c == ':':
 			d.beginValue()
 		case c == '"' && d.depth > 0:
@@ -131,6 +134,7 @@ func (s *Scanner) scanJSON(p []byte) {
 			d.keyLen = 0 // a brace that follows is an element of an array, and has no key
 			d.isOutput = false
 		case c == '{':
+			s.isStream = s.byLines
 			d.open()
 		case c == '}' && d.depth > 0:
 			s.closeObject()
@@ -138,13 +142,14 @@ func (s *Scanner) scanJSON(p []byte) {
 	}
 }
 
-// keep adds a byte to the usage object, and gives up on one that is too long.
-func (d *document) keep(c byte) {
-	if len(d.object) == maxObjectBytes {
+// keep adds bytes to the usage object, if one is open, and gives up on one that is too long.
+func (d *document) keep(p []byte) {
+	if len(d.object)+len(p) > maxObjectBytes {
 		d.dropObject()
-		return
 	}
-	d.object = append(d.object, c)
+	if d.objectDepth > 0 {
+		d.object = append(d.object, p...)
+	}
 }
 
 func (d *document) dropObject() {
@@ -152,21 +157,20 @@ func (d *document) dropObject() {
 	d.object = d.object[:0]
 }
 
-// scanString handles a byte after the opening quote of a string.
-func (s *Scanner) scanString(c byte) {
+// scanString reads up to the end of the current string, and returns the number of bytes.
+func (s *Scanner) scanString(p []byte) int {
 	d := &s.document
-	if closes := d.text.add(c); closes {
+	n := d.text.scan(p)
+	d.keyLen += copy(d.key[d.keyLen:], p[:n])
+	if n < len(p) {
+		n++ // the closing quote
 		d.inString = false
 		if s.isRequest || (s.isStream && d.isOutput) {
 			s.textBytes += d.text.bytes
 		}
-		return
 	}
-
-	if d.keyLen < maxKeyBytes {
-		d.key[d.keyLen] = c
-		d.keyLen++
-	}
+	d.keep(p[:n])
+	return n
 }
 
 // beginValue handles the colon after a key. Other members of an event repeat the output, or have none.

@@ -92,7 +92,7 @@ func scan(contentType, body string, size int) (tokens int64, final bool) {
 }
 
 func TestOtherContentIsNotScanned(t *testing.T) {
-	for _, contentType := range []string{"audio/mpeg", "application/octet-stream", "text/plain"} {
+	for _, contentType := range []string{"audio/mpeg", "application/octet-stream", "text/html"} {
 		if NewScanner(contentType) != nil {
 			t.Errorf("%q has a scanner", contentType)
 		}
