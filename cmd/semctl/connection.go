@@ -14,7 +14,6 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/resp"
-	"github.com/semserver/semserver/internal/secretfile"
 )
 
 // connectionFlags select the servers and the credentials. The password has no flag, because other
@@ -103,7 +102,9 @@ func (c *connectionFlags) config() (cfg client.Config, err error) {
 	if c.useTLS || c.tlsCA != "" || c.tlsCert != "" {
 		cfg.TLS, err = c.tlsConfig()
 	}
-	cfg.CAFile = c.tlsCA
+	if info, err := os.Stat(c.tlsCA); err == nil && info.Mode().IsRegular() {
+		cfg.CAFile = c.tlsCA // a regular file, unlike a pipe, can be read again for each connection
+	}
 	return cfg, err
 }
 
@@ -142,10 +143,19 @@ func (c *connectionFlags) setPassword(cfg *client.Config) error {
 		return errors.New("SEMSERVER_PASSWORD and SEMSERVER_PASSWORD_FILE are both set; unset one")
 	}
 
-	if _, err := resp.ReadPassword(c.passwordFile); err != nil {
+	password, err := resp.ReadPassword(c.passwordFile)
+	if err != nil {
 		return fmt.Errorf("--password-file: %w", err)
 	}
-	cfg.PasswordFile = c.passwordFile // read for each connection, so a long job survives a change of the password
+
+	// Pass a regular file by its path. The client then reads it for each connection, so a long job survives a
+	// change of the password. A pipe can be read only once, so pass the password that was just read.
+	info, err := os.Stat(c.passwordFile)
+	if err == nil && info.Mode().IsRegular() {
+		cfg.PasswordFile = c.passwordFile
+	} else {
+		cfg.Password = password
+	}
 	return nil
 }
 
@@ -162,14 +172,14 @@ func (c *connectionFlags) tlsConfig() (*tls.Config, error) {
 	if c.tlsCert == "" {
 		return cfg, nil
 	}
-	initial, err := secretfile.ReadKeyPair(c.tlsCert, c.tlsKey)
+	initial, err := tls.LoadX509KeyPair(c.tlsCert, c.tlsKey)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert: %w", err)
 	}
 
 	// Reload the files for each connection, so that a long job survives the rotation of its certificate.
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		current, err := secretfile.ReadKeyPair(c.tlsCert, c.tlsKey)
+		current, err := tls.LoadX509KeyPair(c.tlsCert, c.tlsKey)
 		if err != nil {
 			return &initial, nil // the files are probably being replaced right now
 		}

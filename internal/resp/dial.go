@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -49,7 +50,7 @@ func (d Dialer) For(address Address) Dialer {
 
 // ReadPassword returns the first line of a file. An empty first line is an error.
 func ReadPassword(path string) (string, error) {
-	text, err := secretfile.ReadFile(path)
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return "", fmt.Errorf("read the password file: %w", secretfile.HidePath(err))
 	}
@@ -69,7 +70,7 @@ type CAFile struct {
 
 // Read reads the file. If that fails, it returns the error together with the last pool that it has read successfully.
 func (f *CAFile) Read() (*x509.CertPool, error) {
-	pem, err := secretfile.ReadFile(f.Path)
+	pem, err := os.ReadFile(f.Path)
 	if err != nil {
 		return f.last.Load(), err
 	}

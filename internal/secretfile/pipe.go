@@ -6,39 +6,24 @@ import (
 	"sync"
 )
 
-// pipes has what this process has read from each pipe. A second read would block, or find nothing.
-var pipes = struct { //nolint:gochecknoglobals // a pipe is drained for the whole process
-	mu      sync.Mutex
-	drained map[string]drainedPipe // by path
-}{drained: map[string]drainedPipe{}}
-
-type drainedPipe struct {
-	file    os.FileInfo // a path such as /dev/fd/63 can later lead to another pipe
-	content []byte
-}
+// pipes has the []byte that the server has read from each pipe, by path. A second read would block, or find nothing.
+var pipes sync.Map //nolint:gochecknoglobals // a pipe is drained for the whole process
 
 // ReadFile is like [os.ReadFile], but reads a pipe only once, and returns the same bytes from then on. So a caller can read
 // its file for each connection, whether that is a file that gets rotated, or "<(pass show redis)".
 func ReadFile(path string) ([]byte, error) { return readOnce(path, os.ReadFile) }
 
 func readOnce(path string, read func(path string) ([]byte, error)) ([]byte, error) {
-	file, err := os.Stat(path)
-	if err != nil || file.Mode().IsRegular() {
-		return read(path)
+	if content, ok := pipes.Load(path); ok { // even if its writer has removed or replaced the pipe since
+		return content.([]byte), nil
 	}
 
-	pipes.mu.Lock()
-	defer pipes.mu.Unlock()
-	if pipe, ok := pipes.drained[path]; ok && os.SameFile(pipe.file, file) {
-		return pipe.content, nil
-	}
-
+	file, statErr := os.Stat(path)
 	content, err := read(path)
-	if err != nil {
-		return nil, err
+	if statErr == nil && err == nil && !file.Mode().IsRegular() {
+		pipes.Store(path, content)
 	}
-	pipes.drained[path] = drainedPipe{file, content}
-	return content, nil
+	return content, err
 }
 
 // ReadKeyPair is like [tls.LoadX509KeyPair], but uses [ReadFile].
