@@ -36,7 +36,7 @@ func logEndedHolders(ctx context.Context, out *printer, limits []settings.HoldLi
 
 		for i, h := range holders {
 			if i == maxNamedHolders && !out.json {
-				out.log(nil, fmt.Sprintf("%s %d more holders", subject, len(holders)-i))
+				out.log(nil, fmt.Sprintf("%s: max-hold affects %d more holders", termtext.Quote(limit.Name), len(holders)-i))
 				break
 			}
 			text := subject + " " + describeHolder(h)
