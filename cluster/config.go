@@ -80,6 +80,9 @@ type Config struct {
 	// Applied, if set, is called on every node for each entry that expires leases or makes changes, also when the node
 	// replays its log. at is the leader's time. It must not block or use the node.
 	Applied func(at time.Time, expired []semaphore.Expiry, changes []semaphore.Change)
+	// Tallied, if set, is called on every node with what groups have used, but not when the node replays its log. It must not
+	// block, use the node, or retain its argument.
+	Tallied func([]semaphore.GroupTally)
 
 	Clock   Clock
 	Logger  *slog.Logger // optional

@@ -111,6 +111,7 @@ func (n *Node) buildRequestPath(p peers) {
 		wake:        n.wake,
 		expired:     n.reportExpired,
 		applied:     cfg.Applied,
+		tallied:     cfg.Tallied,
 		beforeApply: n.store.BeforeApply,
 	}
 	n.stateMachine.setState(fsm.New())

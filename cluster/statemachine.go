@@ -37,6 +37,7 @@ type stateMachine struct {
 	wake        func()      // called after each entry, which may have made room for the next
 	expired     func([]semaphore.Expiry)
 	applied     func(at time.Time, expired []semaphore.Expiry, changes []semaphore.Change) // may be nil
+	tallied     func([]semaphore.GroupTally)                                               // may be nil
 	// beforeApply waits until an entry is on this node's disk. It returns false if it never will be.
 	beforeApply func(index uint64) bool
 
@@ -171,6 +172,9 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	m.replier.entryApplied(l.Term, result, m.state)
 	m.followers.Publish(result)
 	m.expired(result.Expired)
+	if m.tallied != nil && len(result.Tallies) > 0 && m.view.Load().caughtUp { // an earlier process has counted the rest
+		m.tallied(result.Tallies)
+	}
 	if m.applied != nil && len(result.Expired)+len(result.Changes) > 0 {
 		m.applied(time.UnixMicro(result.Wall), result.Expired, result.Changes)
 	}

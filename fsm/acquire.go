@@ -145,6 +145,7 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 
 	s.mutable(sem).counters.refused++
 	s.stats.Refused++
+	s.tally(sem, req.Group, semaphore.Tally{Refusals: 1})
 	return s.noPermit(sem, demandOf(req), s.now)
 }
 
@@ -255,6 +256,7 @@ func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semap
 // wait queues a request. absent may be nil.
 func (s *State) wait(sem *semState, req *semaphore.Acquire, arrival uint64, absent *absentee) semaphore.Reply {
 	if err := s.checkQueueLimits(sem, req); err != nil {
+		s.tally(sem, req.Group, semaphore.Tally{Refusals: 1})
 		return reject(err)
 	}
 	growth := func() int64 { return growthForWait(sem, req) }

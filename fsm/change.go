@@ -6,7 +6,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// This file serves a node's history of recent events (package history). Nothing in it affects the state.
+// This file serves a node's history of recent events (package history), and its metrics. Nothing in it affects the state.
 
 // report adds a change to the result of the entry. Unlike a reply, it is computed on every node.
 func (s *State) report(change semaphore.Change) {
@@ -15,6 +15,13 @@ func (s *State) report(change semaphore.Change) {
 	change.User = strings.Clone(change.User)
 	change.Group = strings.Clone(change.Group)
 	s.changes = append(s.changes, change)
+}
+
+// tally reports what a group has used, unless the semaphore has no groups to tell apart.
+func (s *State) tally(sem *semState, group string, used semaphore.Tally) {
+	if group != "" || sem.usesGroups() {
+		s.tallies = append(s.tallies, semaphore.GroupTally{Key: sem.rec.name, Group: group, Tally: used})
+	}
 }
 
 // reportSetup reports a change of settings, unless they have stayed the same.

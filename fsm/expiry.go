@@ -199,6 +199,7 @@ func (s *State) endGrant(sem *semState, g *grant) {
 		expiry.Reason = semaphore.LeaseMaxHold
 	}
 	s.expired = append(s.expired, expiry)
+	s.tally(sem, g.group(), semaphore.Tally{Held: expiry.Held.Seconds(), Cost: float64(g.cost())})
 
 	quarantine := micros(rec.settings.Value().Quarantine.Value)
 	if quarantine == 0 {
@@ -222,6 +223,7 @@ func (s *State) endWait(sem *semState, w *waiter) {
 	}
 	s.mutable(sem).counters.waitTimeouts++
 	s.stats.TimedOut++
+	s.tally(sem, w.group(), semaphore.Tally{Timeouts: 1})
 	s.notify(w, s.noPermit(sem, w.demand(), w.deadline()))
 }
 

@@ -17,9 +17,12 @@ func (s *State) release(req *semaphore.Release) semaphore.Reply {
 	if req.Force {
 		s.report(semaphore.Change{Kind: semaphore.ChangeReleased, Key: req.Key, User: req.User, Grant: s.describeExpiry(sem, g)})
 	}
+	cost := g.cost()
 	if req.Cost.Set {
-		s.settle(sem, g, req.Cost.Value)
+		cost = req.Cost.Value
+		s.settle(sem, g, cost)
 	}
+	s.tally(sem, g.group(), semaphore.Tally{Held: duration(s.now.sub(g.granted)).Seconds(), Cost: float64(cost)})
 	s.retireGrant(sem, g)
 	s.free(sem, g.group(), g.slots())
 

@@ -9,17 +9,18 @@ import (
 // Result is the outcome of applying an entry. The caller should handle the fields in the order of their declaration.
 // For example, a wait can begin in Batches and end in Events of the same entry.
 type Result struct {
-	Stale        bool               // the entry was proposed in another term and changed nothing
-	TermStart    *TermStart         // set if the entry is a term start
-	Disconnected []uint64           // processes that were declared lost or replaced
-	Batches      []BatchResult      // the executed batches of the processes that Apply's argument wanted selects
-	Missing      []uint64           // processes whose batch was skipped, because an earlier batch or their session is missing
-	Events       []Event            // the waits that ended, for the same processes as Batches
-	Dropped      []*DroppedQueue    // more waits that ended, of all processes
-	Expired      []semaphore.Expiry // the leases that ended while they were held
-	Changes      []semaphore.Change // what operators and the clients' capacities have done, through any process
-	ShortIdle    bool               // a new semaphore got semaphore.CrowdedIdle instead of Limits.DefaultIdle
-	Wall         int64              // the leader's wall clock, in Unix microseconds
+	Stale        bool                   // the entry was proposed in another term and changed nothing
+	TermStart    *TermStart             // set if the entry is a term start
+	Disconnected []uint64               // processes that were declared lost or replaced
+	Batches      []BatchResult          // the executed batches of the processes that Apply's argument wanted selects
+	Missing      []uint64               // processes whose batch was skipped, because an earlier batch or their session is missing
+	Events       []Event                // the waits that ended, for the same processes as Batches
+	Dropped      []*DroppedQueue        // more waits that ended, of all processes
+	Expired      []semaphore.Expiry     // the leases that ended while they were held
+	Changes      []semaphore.Change     // what operators and the clients' capacities have done, through any process
+	Tallies      []semaphore.GroupTally // what groups have used; valid until the next Apply, and the names point into the entry
+	ShortIdle    bool                   // a new semaphore got semaphore.CrowdedIdle instead of Limits.DefaultIdle
+	Wall         int64                  // the leader's wall clock, in Unix microseconds
 }
 
 // BatchResult holds the replies to a batch. Replies[i] answers the ticket {Process, First+i}.

@@ -49,6 +49,7 @@ type State struct {
 	events      []Event                   // for Result.Events
 	expired     []semaphore.Expiry        // for Result.Expired
 	changes     []semaphore.Change        // for Result.Changes
+	tallies     []semaphore.GroupTally    // for Result.Tallies; the array is reused
 	dropped     []*DroppedQueue           // for Result.Dropped
 	shortIdle   bool                      // for Result.ShortIdle
 	limits      semaphore.Limits          // the limits that the current batch carries

@@ -78,3 +78,30 @@ type Setup struct {
 	Weight   OptionalInt
 	Settings Settings
 }
+
+// Tally is what a group has used, for monitoring. A grant adds its cost and the time held when it ends.
+type Tally struct {
+	Grants   float64
+	Refusals float64 // requests that got no permit, and did not wait
+	Timeouts float64
+	Waited   float64 // seconds
+	Held     float64 // seconds, whatever the number of permits
+	Cost     float64
+}
+
+// Add adds other to t.
+func (t *Tally) Add(other *Tally) {
+	t.Grants += other.Grants
+	t.Refusals += other.Refusals
+	t.Timeouts += other.Timeouts
+	t.Waited += other.Waited
+	t.Held += other.Held
+	t.Cost += other.Cost
+}
+
+// GroupTally is a Tally with the names of its semaphore and its group.
+type GroupTally struct {
+	Key   string
+	Group string
+	Tally
+}

@@ -212,7 +212,7 @@ func TestOldPasswordIsAcceptedUntilItsFileChanges(t *testing.T) {
 	moved.send("PING").want("+PONG\r\n")
 }
 
-func TestMetricsUserCanOnlyRunInfo(t *testing.T) {
+func TestMetricsUserCanOnlyReadSemaphoresAndGroups(t *testing.T) {
 	dir := t.TempDir()
 	files := session.PasswordFiles{Default: filepath.Join(dir, "password"), Metrics: filepath.Join(dir, "metrics")}
 	writeFile(t, files.Default, "full access")
@@ -223,7 +223,7 @@ func TestMetricsUserCanOnlyRunInfo(t *testing.T) {
 	for _, cmd := range command.Runnable(r.commands.All()) {
 		words := append(strings.Split(cmd.FullName(), "|"), "k", "1", "1")[:max(cmd.Arity(), -cmd.Arity())]
 		got := r.login(t, "metrics").do(words...)
-		allowed := cmd.Has(command.NoAuth) || cmd.Has(command.NoACL) || cmd.FullName() == "sem.info"
+		allowed := cmd.Has(command.NoAuth) || cmd.Has(command.NoACL) || cmd.FullName() == "sem.info" || cmd.FullName() == "sem.groups"
 		if strings.Contains(got, "NOPERM") == allowed {
 			t.Errorf("%s: got %q", cmd.FullName(), got)
 		}

@@ -39,6 +39,7 @@ func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.C
 	cfg.Metrics = cluster.NewMetrics(registry)
 	cfg.Expired = a.observers.Expired
 	cfg.Applied = a.observers.history.Applied
+	cfg.Tallied = a.observers.exporter.Groups.Add
 	cfg.Stopped = a.fail
 	cfg.Fatal = func(err error) { a.cfg.exit(logExit(a.cfg.log, err)) }
 

@@ -25,7 +25,7 @@ type Users struct {
 type Passwords struct {
 	Default string // of the default user, who has all permissions; if it is empty, none is required
 	Old     string // also accepted for the default user
-	Metrics string // of the user "metrics", who can only run SEM.INFO
+	Metrics string // of the user "metrics", who can only run SEM.INFO and SEM.GROUPS
 }
 
 // FromPasswords returns the users that p describes.
@@ -48,7 +48,7 @@ func FromPasswords(p Passwords) *Users {
 			Name:      metricsName,
 			enabled:   true,
 			passwords: []PasswordHash{Hash(p.Metrics)},
-			commands:  map[string]bool{"sem.info": true},
+			commands:  map[string]bool{"sem.info": true, "sem.groups": true},
 			allKeys:   true,
 		}
 	}

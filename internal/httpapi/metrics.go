@@ -70,6 +70,9 @@ func (s *Server) metricsResponse(r *http.Request, user *acl.User, snapshot metri
 	}
 	mayRead := func(key string) bool { return user.CanAccessKey([]byte(key), acl.Read) }
 	families = append(families, s.cfg.Exporter.Families(snapshot, mayRead)...)
+	if user.CanRun("sem.groups") {
+		families = append(families, s.cfg.Exporter.Groups.Families(mayRead, user.CanAccessAllKeys(acl.Read))...)
+	}
 
 	format := expfmt.NegotiateAccept(r.Header, expfmt.DefaultAcceptedFormats()...)
 	var body bytes.Buffer

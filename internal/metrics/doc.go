@@ -5,5 +5,7 @@
 // of exported semaphores is limited (selection.go), and so is the work per read. Concurrent scrapes share one read, and
 // there are at most two reads per second.
 //
+// The counters of groups are not read, but reported by the backend (groups.go).
+//
 // Package history gets its samples from the same goroutine and the same selection, through a [Sampling].
 package metrics

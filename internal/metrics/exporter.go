@@ -41,6 +41,8 @@ func (c Config) Validate() error {
 
 // Exporter provides the metrics of the selected semaphores. It is safe for concurrent use.
 type Exporter struct {
+	Groups *GroupTable // what the groups have used; never nil
+
 	ready         func() error               // see New
 	selection     *selection                 // the semaphores that have their own metrics
 	nextRead      atomic.Pointer[sharedRead] // the read that runs now, or else the one that will run next
@@ -53,6 +55,7 @@ type Exporter struct {
 // The caller must run [Exporter.ReadBackend].
 func New(cfg Config, ready func() error) *Exporter {
 	e := &Exporter{ready: ready, selection: newSelection(cfg), exportMissing: cfg.ExportMissing}
+	e.Groups = newGroupTable(cfg.Limit, e.selection.matches)
 	e.nextRead.Store(newSharedRead())
 	return e
 }

@@ -40,7 +40,7 @@ type series struct {
 func newSeries(key string) *series {
 	return &series{
 		key:    key,
-		labels: []*dto.LabelPair{{Name: new("semaphore"), Value: new(labelValue(key))}},
+		labels: []*dto.LabelPair{newLabel("semaphore", key)},
 		waits: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    prefix + "wait_seconds",
 			Buckets: []float64{0.01, 0.1, 1, 5, 15, 60, 300, 1800},
@@ -59,7 +59,11 @@ func (s *series) observe(info *semaphore.Info, now time.Time) {
 	s.observedAt = now
 }
 
-// labelValue returns the value of the label "semaphore" for a key. Different keys get different values.
+func newLabel(name, text string) *dto.LabelPair {
+	return &dto.LabelPair{Name: &name, Value: new(labelValue(text))}
+}
+
+// labelValue returns the value of a label for a key or a group. Different keys get different values.
 func labelValue(key string) string {
 	// Prometheus would reject the whole scrape for a key that is not UTF-8. A key that starts with a quotation mark could
 	// equal the quoted form of another key.
@@ -118,15 +122,17 @@ func (e *Exporter) Families(snap Snapshot, visible func(key string) bool) []*dto
 		snap.gauges("paused_seconds", "Time until the pause ends.",
 			func(s sample) float64 { return s.info.Paused.Seconds() }),
 		snap.counters("releases_total", "Grants that were released.",
-			func(s sample) int64 { return s.info.Counters.Releases }),
+			func(s sample) float64 { return float64(s.info.Counters.Releases) }),
 		snap.counters("expirations_total", "Leases that expired.",
-			func(s sample) int64 { return s.info.Counters.Expirations }),
+			func(s sample) float64 { return float64(s.info.Counters.Expirations) }),
 		snap.counters("refused_total", "Requests that got no permit and did not wait.",
-			func(s sample) int64 { return s.info.Counters.Refused }),
+			func(s sample) float64 { return float64(s.info.Counters.Refused) }),
 		snap.counters("wait_timeouts_total", "Waits that reached their time limit without a permit.",
-			func(s sample) int64 { return s.info.Counters.WaitTimeouts }),
+			func(s sample) float64 { return float64(s.info.Counters.WaitTimeouts) }),
 		snap.counters("queue_full_total", "Requests that got QUEUEFULL from this server.",
-			func(s sample) int64 { return s.series.queueFull.Load() }),
+			func(s sample) float64 { return float64(s.series.queueFull.Load()) }),
+		snap.counters("held_seconds_total", "Time for which the grants that have ended were held.",
+			func(s sample) float64 { return s.info.Counters.HeldTotal.Seconds() }),
 		snap.waitHistograms(),
 		snap.waitReasons(),
 		withRate.gauges("rate_per_second", "Grants per second that the rate allows.",
@@ -167,10 +173,10 @@ func (snap Snapshot) gauges(name, help string, value func(sample) float64) *dto.
 }
 
 // counters returns a family with one counter per semaphore.
-func (snap Snapshot) counters(name, help string, value func(sample) int64) *dto.MetricFamily {
+func (snap Snapshot) counters(name, help string, value func(sample) float64) *dto.MetricFamily {
 	family := newFamily(name, help, dto.MetricType_COUNTER)
 	for _, s := range snap.samples {
-		counter := &dto.Counter{Value: new(float64(value(s)))}
+		counter := &dto.Counter{Value: new(value(s))}
 		family.Metric = append(family.Metric, &dto.Metric{Label: s.series.labels, Counter: counter})
 	}
 	return family
@@ -183,7 +189,7 @@ func (snap Snapshot) waitReasons() *dto.MetricFamily {
 		if s.info.WaitReason == semaphore.WaitNone {
 			continue
 		}
-		reason := &dto.LabelPair{Name: new("reason"), Value: new(s.info.WaitReason.String())}
+		reason := newLabel("reason", s.info.WaitReason.String())
 		labels := append([]*dto.LabelPair{reason}, s.series.labels...)
 		family.Metric = append(family.Metric, &dto.Metric{Label: labels, Gauge: &dto.Gauge{Value: new(1.0)}})
 	}

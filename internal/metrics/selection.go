@@ -28,6 +28,19 @@ const (
 	replacementPeriod = time.Minute
 )
 
+// replacementQuota enforces maxReplacements.
+type replacementQuota struct {
+	periodStart time.Time
+	used        int // since periodStart
+}
+
+func (q *replacementQuota) left(now time.Time) int {
+	if now.Sub(q.periodStart) >= replacementPeriod {
+		*q = replacementQuota{periodStart: now}
+	}
+	return maxReplacements - q.used
+}
+
 // selection is the set of semaphores that have their own metrics. New ones are found by scanning all keys. One pass over
 // the keys can span several scrapes.
 //
@@ -54,8 +67,7 @@ type selection struct {
 	used       chan string
 	hasOmitted atomic.Bool // omitted > 0, for other goroutines
 
-	periodStart  time.Time // of the current replacementPeriod
-	replacements int       // since periodStart
+	replaced replacementQuota
 }
 
 func newSelection(cfg Config) *selection {
@@ -146,14 +158,10 @@ func (s *selection) discover(backend Reader) (skipped []string, err error) {
 // replaceIdle looks for busy semaphores among the skipped and the recently used ones, and selects them instead of idle
 // ones. All selected semaphores must have been observed at the time now.
 func (s *selection) replaceIdle(backend Reader, skipped []string, now time.Time) {
-	if now.Sub(s.periodStart) >= replacementPeriod {
-		s.periodStart = now
-		s.replacements = 0
-	}
 	used := s.takeUsed()
 
 	idle := s.idleLongestFirst(now)
-	room := min(len(idle), maxReplacements-s.replacements)
+	room := min(len(idle), s.replaced.left(now))
 	if room == 0 {
 		return
 	}
@@ -161,7 +169,7 @@ func (s *selection) replaceIdle(backend Reader, skipped []string, now time.Time)
 	busy := s.findBusy(backend, skipped, used)
 	for i := range min(room, len(busy)) {
 		s.remove(idle[i], false)
-		s.replacements++
+		s.replaced.used++
 
 		added := s.add(busy[i].Name)
 		added.observe(busy[i], now)

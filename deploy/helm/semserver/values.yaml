@@ -22,7 +22,7 @@ auth:
 
 metrics:
   # Secret with the keys "username" and "password", for Prometheus. It is generated like the clients' password by default.
-  # The username must be "metrics", which can only read. With auth.acl, name a user with the rules %R~* +sem.info instead.
+  # The username must be "metrics", which can only read. With auth.acl, name a user with the rules %R~* +sem.info +sem.groups instead.
   existingSecret: ""
 
 peers:

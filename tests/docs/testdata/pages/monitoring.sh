@@ -26,7 +26,17 @@ has_result() { promtool query instant http://localhost:9090 "$1" | matches '=>';
 check_budget_query() {
   cluster_semctl acquire llm --cost 50
   await has_result "$(<"$1") > 0"
+}
+
+# check_usage_query FILE lets a group work until the query in that file shows it.
+check_usage_query() {
+  await has_usage "$(<"$1")"
   stop 9090
+}
+
+has_usage() {
+  cluster_semctl run --sem exports --capacity 1 --group acme -- true
+  has_result "$1 > 0"
 }
 
 check_that_only_matching_names_have_metrics() {
