@@ -68,7 +68,7 @@ func obstacle(info client.Info) client.WaitReason {
 		return info.WaitReason
 	}
 
-	isFull := info.InUse >= info.Capacity // which the other columns show
+	isFull := info.InUse >= info.Capacity // or stopped, with the capacity 0
 	noneIsFree := !isFull && info.Available == 0
 	switch {
 	case info.Paused > 0:
@@ -77,7 +77,9 @@ func obstacle(info client.Info) client.WaitReason {
 		return "quarantine"
 	case noneIsFree && info.Missing > 0:
 		return "missing"
-	case hasReason || isFull || info.NextStart == 0:
+	case isFull:
+		return client.WaitCapacity
+	case hasReason || info.NextStart == 0:
 		return info.WaitReason
 	case info.Settings.Rate == nil:
 		return client.WaitBudget

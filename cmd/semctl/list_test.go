@@ -20,7 +20,8 @@ func TestListShowsWhatStopsAllGrants(t *testing.T) {
 		info           client.Info
 	}{
 		{none, none, client.Info{Usage: free, Settings: both}},
-		{none, none, client.Info{Usage: full}},
+		{"capacity", none, client.Info{Usage: full}},
+		{"capacity", none, client.Info{}},
 		{none, none, client.Info{Usage: client.Usage{Capacity: 2, Available: 1}, Quarantined: 1}},
 		{"pause", none, client.Info{Usage: free, Paused: time.Hour, NextStart: time.Hour}},
 		{"pause", none, client.Info{Usage: full, Paused: time.Hour, NextStart: time.Hour}},
