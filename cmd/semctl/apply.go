@@ -26,6 +26,7 @@ type applyOptions struct {
 	entries  []semfile.Entry // of all files
 	dryRun   bool
 	exitCode bool
+	prune    bool
 	unlisted string // a pattern; "" unless the flag is given
 	confirm  confirmation
 }
@@ -40,8 +41,8 @@ file has the form that semctl export writes. Holders keep their permits, unless
 they are too old for a lower max-hold. apply names those.
 
 If the file lists a semaphore but omits one of its settings, that setting is
-switched off, except for min-token, which can only rise. Semaphores and groups
-that the file does not list stay unchanged.
+switched off, except for min-token, which can only rise. Semaphores that the
+file does not list stay unchanged, and so do groups, unless you add --prune.
 
 The server checks all changes before the first is made.`,
 		Example: `  semctl apply -f semaphores.yaml
@@ -71,6 +72,7 @@ The server checks all changes before the first is made.`,
 	flags.VarP(repeatable(opts.addFile), "file", "f", "settings `file`, or - for stdin; can be repeated")
 	flags.BoolVar(&opts.dryRun, "dry-run", false, "check and print the changes, but do not make them")
 	flags.BoolVar(&opts.exitCode, "exit-code", false, "with --dry-run, exit with status 1 if there is a difference")
+	flags.BoolVar(&opts.prune, "prune", false, "remove the group overrides that the file lacks, for the semaphores that it lists")
 	define(flags, &opts.unlisted, "unlisted", "", unlistedPattern, "also name the permanent semaphores that match this `pattern`, but are in no file")
 	opts.confirm.define(cmd)
 	return cmd
@@ -143,7 +145,7 @@ func parsesAs[T any](path string, parse func(io.Reader) (T, error)) bool {
 }
 
 func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out *printer) error {
-	plan, err := server.Plan(ctx, opts.entries)
+	plan, err := server.Plan(ctx, opts.entries, opts.prune)
 	if errors.Is(err, settings.ErrPattern) {
 		return &exitError{exitUsage, err}
 	}
@@ -227,7 +229,7 @@ func logKept(out *printer, kept settings.Kept) {
 
 	names := firstAndCount(kept.Groups)
 	out.log(object{{"event", "kept"}, {"semaphore", kept.Name}, {"groups", groups}},
-		fmt.Sprintf("%s: keeping group overrides that the file does not list: %s", termtext.Quote(kept.Name), names))
+		fmt.Sprintf("%s: keeping group overrides that the file does not list: %s; --prune removes them", termtext.Quote(kept.Name), names))
 }
 
 // firstAndCount abbreviates a list of at least one name, as in "acme and 2 more".

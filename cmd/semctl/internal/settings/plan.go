@@ -3,6 +3,7 @@ package settings
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
@@ -32,8 +33,9 @@ type Kept struct {
 	Groups []string
 }
 
-// Plan compares the server with the entries of a file, and has it validate every change. It changes nothing.
-func (s *Server) Plan(ctx context.Context, entries []semfile.Entry) (*Plan, error) {
+// Plan compares the server with the entries of a file, and has it validate every change. It changes nothing. With
+// prune, the plan removes the overrides that an entry does not list.
+func (s *Server) Plan(ctx context.Context, entries []semfile.Entry, prune bool) (*Plan, error) {
 	stored, err := s.read(ctx, entries)
 	if err != nil {
 		return nil, err
@@ -43,6 +45,12 @@ func (s *Server) Plan(ctx context.Context, entries []semfile.Entry) (*Plan, erro
 	for i, want := range entries {
 		if err := rejectPatterns(stored[i], want); err != nil {
 			return nil, err
+		}
+		if prune && stored[i] != nil {
+			want.Groups = slices.Clip(want.Groups) // the entries of a file can share a list
+			for _, name := range unlisted(stored[i].Groups, want.Groups) {
+				want.Groups = append(want.Groups, semfile.Group{Name: name, Position: want.Position})
+			}
 		}
 		plan.add(stored[i], want)
 	}

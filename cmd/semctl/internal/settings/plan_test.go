@@ -49,7 +49,7 @@ func inheriting(capacity, groupLimit int64) semfile.Entry {
 
 func plan(t *testing.T, s *Server, entries ...semfile.Entry) *Plan {
 	t.Helper()
-	p, err := s.Plan(t.Context(), entries)
+	p, err := s.Plan(t.Context(), entries, false)
 	check(t, err)
 	return p
 }
