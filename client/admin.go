@@ -110,11 +110,16 @@ type Usage struct {
 	Available int64
 }
 
-// KeepCapacity is the capacity for a Resize that changes only settings.
-const KeepCapacity = -1
+// Special capacities for Resize.
+const (
+	// KeepCapacity changes only settings.
+	KeepCapacity = -1
+	// ResetCapacity undoes an operator's capacity. That of a matching template applies, or else the option [Capacity] counts again.
+	ResetCapacity int64 = -1 << 63
+)
 
 // Resize changes the capacity and the given settings. It never revokes permits. From then on, the server ignores the
-// option [Capacity] for this semaphore, unless capacity is KeepCapacity.
+// option [Capacity] for this semaphore, unless capacity is KeepCapacity or ResetCapacity.
 //
 // It reads the semaphore's revision and names it in the request, so that a delayed copy cannot undo a later change. If
 // another change comes in between, it tries again. After Config.RetryTimeout of that, it returns ErrConflict, or
@@ -124,10 +129,14 @@ func (c *Client) Resize(ctx context.Context, name string, capacity int64, settin
 }
 
 func resizeArgs(name string, capacity int64, settings Settings) []any {
-	if capacity == KeepCapacity {
+	switch capacity {
+	case KeepCapacity:
 		return settings.AppendArgs("SEM.RESIZE", name)
+	case ResetCapacity:
+		return settings.AppendArgs("SEM.RESIZE", name, "RESET")
+	default:
+		return settings.AppendArgs("SEM.RESIZE", name, capacity)
 	}
-	return settings.AppendArgs("SEM.RESIZE", name, capacity)
 }
 
 // GroupOverride changes the settings of one group. Nil fields keep their value.

@@ -155,7 +155,7 @@ func (n *Node) entryVersion() int {
 
 // Do implements semaphore.Backend. The requests are applied atomically.
 func (n *Node) Do(requests []semaphore.Request) []semaphore.Reply {
-	fitted, err := n.fitToVersion(requests)
+	fitted, rejected, err := n.fitToVersion(requests)
 	if err != nil {
 		return n.errorReplies(requests, err)
 	}
@@ -168,6 +168,9 @@ func (n *Node) Do(requests []semaphore.Request) []semaphore.Reply {
 	replies, err := n.batcher.Wait(call)
 	if err != nil {
 		return n.errorReplies(requests, err)
+	}
+	for _, i := range rejected {
+		replies[i].Err = errNeedsUpgrade
 	}
 	return replies
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,10 +13,11 @@ import (
 )
 
 // withMembersAt runs a test on a leader whose member list reports the version that the test stores.
-func withMembersAt(t *testing.T, test func(t *testing.T, c *fakeRaft, members *atomic.Int64)) {
+func withMembersAt(t *testing.T, version int64, test func(t *testing.T, c *fakeRaft, members *atomic.Int64)) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
 		c.peers.version = new(atomic.Int64)
-		c.peers.version.Store(fsm.NewestVersion)
+		c.peers.version.Store(version)
+		c.log = nil
 		c.restart()
 		c.elect()
 		test(t, c, c.peers.version)
@@ -26,7 +28,7 @@ func withMembersAt(t *testing.T, test func(t *testing.T, c *fakeRaft, members *a
 func versionOf(e *fakeEntry) int { return int(e.data[0]) }
 
 func TestLeaderSwitchesToANewVersionWithoutTraffic(t *testing.T) {
-	withMembersAt(t, func(t *testing.T, c *fakeRaft, members *atomic.Int64) {
+	withMembersAt(t, fsm.NewestVersion, func(t *testing.T, c *fakeRaft, members *atomic.Int64) {
 		c.hold()
 		members.Store(fsm.NewestVersion + 1)
 		time.Sleep(2 * activeTickInterval)
@@ -43,7 +45,7 @@ func TestLeaderSwitchesToANewVersionWithoutTraffic(t *testing.T) {
 }
 
 func TestEntryVersionNeverDecreases(t *testing.T) {
-	withMembersAt(t, func(t *testing.T, c *fakeRaft, members *atomic.Int64) {
+	withMembersAt(t, fsm.NewestVersion, func(t *testing.T, c *fakeRaft, members *atomic.Int64) {
 		c.hold()
 		members.Store(fsm.OldestVersion - 1)
 		replies := c.send(semaphore.Inspect{Key: "k"})
@@ -99,6 +101,30 @@ func TestChainsApplyOnceAllMembersAreUpgraded(t *testing.T) {
 		time.Sleep(2 * activeTickInterval)
 		if err := secondOfChain(); err != nil {
 			t.Errorf("after the upgrade: got %v", err)
+		}
+	})
+}
+
+func TestResetsAndTemplatesApplyOnceAllMembersAreUpgraded(t *testing.T) {
+	withMembersAt(t, fsm.VersionReset-1, func(t *testing.T, c *fakeRaft, members *atomic.Int64) {
+		c.capacity(1)
+		requests := []semaphore.Request{
+			semaphore.Resize{Key: "k", Reset: true},
+			semaphore.Pause{Key: "new", Duration: time.Hour, Template: &semaphore.Template{Capacity: semaphore.SomeInt(1)}},
+			semaphore.Inspect{Key: "k"},
+		}
+
+		replies := c.node.Do(requests)
+		if !errors.Is(replies[0].Err, errNeedsUpgrade) || replies[2].Value.(*semaphore.Info).CapacitySource != semaphore.CapacityFromOperator {
+			t.Errorf("with an old member: got %+v", replies)
+		}
+		wantCode(t, "a template with an old member", replies[1].Err, semaphore.CodeNoSem)
+
+		members.Store(fsm.VersionReset)
+		time.Sleep(2 * activeTickInterval)
+		replies = c.node.Do(requests)
+		if replies[1].Err != nil || replies[2].Value.(*semaphore.Info).CapacitySource != semaphore.CapacityFromClients {
+			t.Errorf("after the upgrade: got %+v", replies)
 		}
 	})
 }

@@ -9,38 +9,65 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// fitToVersion returns the requests in a form that all nodes can execute. The only error is batcher.ErrNotApplied.
+var errNeedsUpgrade = semaphore.Errorf(semaphore.CodeInvalid,
+	"RESET of a capacity needs version %d of the cluster's data, which begins when the last node is upgraded; see semctl node list",
+	fsm.VersionReset)
+
+// fitToVersion returns the requests in a form that all nodes can execute. The only error is batcher.ErrNotApplied. If a request
+// has no such form, a Noop replaces it, and rejected has its index.
 //
 // Until the last node is upgraded, the requests lose their OnlyGroups, which an old node does not enforce either.
 // Rejecting them would fail every renewal of the users concerned.
-func (n *Node) fitToVersion(requests []semaphore.Request) ([]semaphore.Request, error) {
+func (n *Node) fitToVersion(requests []semaphore.Request) (fitted []semaphore.Request, rejected []int, err error) {
 	if n.stateMachine.view.Load().version < fsm.VersionChained {
 		requests = withoutChains(requests)
 	}
-
-	supported := func() bool { return n.stateMachine.view.Load().version >= fsm.VersionOnlyGroups }
-	hasOnlyGroups := func(r semaphore.Request) bool { return semaphore.OnlyGroups(r) != "" }
-	if supported() || !slices.ContainsFunc(requests, hasOnlyGroups) {
-		return requests, nil
+	if n.stateMachine.view.Load().version >= fsm.NewestVersion {
+		return requests, nil, nil
+	}
+	isTooNew := func(r semaphore.Request) bool { return versionFor(r) > n.stateMachine.view.Load().version }
+	if !slices.ContainsFunc(requests, isTooNew) {
+		return requests, nil, nil
 	}
 
-	// A node that has just started sees the version of an old part of the log. Each restart would lift the restriction.
+	// A node that has just started sees the version of an old part of the log. Each restart would lift a restriction.
 	deadline := n.cfg.Clock.Monotonic() + n.cfg.Hold
 	for !n.stateMachine.view.Load().caughtUp {
 		if n.cfg.Clock.Monotonic() >= deadline {
-			return nil, batcher.ErrNotApplied
+			return nil, nil, batcher.ErrNotApplied
 		}
 		time.Sleep(backupPoll)
 	}
-	if supported() {
-		return requests, nil
-	}
 
-	fitted := make([]semaphore.Request, len(requests))
+	fitted = slices.Clone(requests)
 	for i, r := range requests {
-		fitted[i] = semaphore.WithOnlyGroups(r, "")
+		switch {
+		case !isTooNew(r):
+		case isReset(r):
+			fitted[i] = fsm.Noop{}
+			rejected = append(rejected, i)
+		default:
+			fitted[i] = semaphore.WithoutTemplate(semaphore.WithOnlyGroups(r, ""))
+		}
 	}
-	return fitted, nil
+	return fitted, rejected, nil
+}
+
+// versionFor returns the first version that can execute a request as it is.
+func versionFor(r semaphore.Request) int {
+	switch {
+	case isReset(r), semaphore.TemplateOfChange(r) != nil:
+		return fsm.VersionReset
+	case semaphore.OnlyGroups(r) != "":
+		return fsm.VersionOnlyGroups
+	default:
+		return fsm.OldestVersion
+	}
+}
+
+func isReset(r semaphore.Request) bool {
+	resize, ok := r.(semaphore.Resize)
+	return ok && resize.Reset
 }
 
 // withoutChains clears SetGroup.Chained. That only makes the guard stricter, so an outdated version does no harm.

@@ -77,7 +77,7 @@ func (sem *semState) counts(requested int64) bool { return requested > 0 && sem.
 
 // capacity returns the capacity for a request without CAPACITY.
 func (sem *semState) capacity() int64 {
-	if sem.capacities.lowest > 0 {
+	if sem.counts(sem.capacities.lowest) {
 		return sem.capacities.lowest
 	}
 	return sem.rec.capacity
@@ -116,7 +116,7 @@ func (sem *semState) stranded() *waiter {
 		return nil
 	}
 	w := sem.nextWaiter()
-	if w == nil || w.capacity > 0 || w.permits <= sem.capacity() {
+	if w == nil || w.capacity > 0 || checkAtMost(w.permits, sem.capacity(), "capacity") == nil {
 		return nil
 	}
 	return w
@@ -156,6 +156,12 @@ func (s *State) setCapacity(sem *semState, capacity int64) (mayBeLower bool) {
 
 	rec.capacity = capacity
 	rec.fromClients = false
-	sem.capacities = capacities{}
 	return mayBeLower
+}
+
+// resetCapacity lets the clients set the capacity again. The caller must call startReview and grantWaiters.
+func (s *State) resetCapacity(sem *semState) {
+	rec := s.mutable(sem)
+	rec.fromClients = true
+	rec.capacity = sem.capacity() // what the holders have stated outlasts them, as after a grant
 }

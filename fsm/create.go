@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/semserver/semserver/semaphore"
@@ -116,6 +117,27 @@ func (s *State) findToChange(key string, revision int64) (*semState, *semaphore.
 	return sem, nil
 }
 
+// withTemplate makes an operator's change. If the semaphore is missing, and template is not nil, it creates that first.
+// capacity is the change's own.
+func (s *State) withTemplate(key string, template *semaphore.Template, capacity semaphore.OptionalInt, change func() semaphore.Reply) semaphore.Reply {
+	if template == nil || s.expireAndGet(key) != nil {
+		return change()
+	}
+	if err := cmp.Or(template.Check(), checkCapacity(capacity.Value)); err != nil {
+		return reject(err)
+	}
+	sem, err := s.createImplicit(&semaphore.Acquire{Key: key, Create: capacity.Set, Capacity: capacity.Value}, template)
+	if err != nil {
+		return reject(err)
+	}
+
+	reply := change()
+	if reply.Err != nil {
+		s.remove(sem) // a rejected request changes nothing
+	}
+	return reply
+}
+
 // resize changes the capacity and the settings that are given. Holders keep their permits.
 func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	if err := checkCapacity(req.Capacity.Value); err != nil {
@@ -139,12 +161,17 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 
 	before := sem.setup()
 	rec := s.mutable(sem)
-	if req.Capacity.Set {
+	switch {
+	case req.Capacity.Set:
 		capacityMayBeLower = s.setCapacity(sem, req.Capacity.Value)
+	case req.Reset && !rec.fromClients:
+		s.resetCapacity(sem)
+		capacityMayBeLower = true
 	}
 	s.setSettings(sem, settings)
 	s.revise(sem)
-	if rec.implicit {
+	onlyResets := req.Reset && req.Settings == semaphore.Settings{}
+	if rec.implicit && !onlyResets {
 		s.confirm(sem, req.Settings.Idle)
 	}
 	setsBucket := req.Settings.Rate.Set || req.Settings.Budget.Set || req.Settings.GroupRate.Set || req.Settings.GroupBudget.Set

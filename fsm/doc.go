@@ -31,7 +31,7 @@
 // can return to its position for a few seconds (absent.go). If its node is lost, the waiter is disconnected: it
 // stays in the queue for a grace period, because its client may still be there (lostnode.go).
 //
-// An Acquire that creates a semaphore applies the template that it carries (template.go).
+// A request that creates a semaphore applies the template that it carries (template.go).
 //
 // The size of the state is limited by a quota. A request that would exceed it is rejected (memory.go).
 //

@@ -252,7 +252,7 @@ func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
 
 func (m *model) rejectTooLarge(s *modelSem) {
 	for _, w := range s.queue {
-		if s.tooMany(w.group, w.permits, w.cost) {
+		if s.tooMany(w.group, w.permits, w.cost) || (s.fromClients && w.capacity > 0 && w.permits > w.capacity) {
 			m.dropWaiter(s, w, m.now, m.now)
 			m.notify(w, code(semaphore.CodeTooMany))
 		}

@@ -39,10 +39,15 @@ func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 		}
 		return m.change(s, q)
 	}
-	if s == nil {
-		return code(semaphore.CodeNoSem)
+	if s != nil {
+		return m.change(s, q)
 	}
-	return m.change(s, q)
+	if template := semaphore.TemplateOfChange(q); template != nil {
+		resize, _ := q.(semaphore.Resize)
+		creation := semaphore.Acquire{Key: q.Semaphore(), Template: template, Create: resize.Capacity.Set, Capacity: resize.Capacity.Value}
+		return m.firstUse(creation, func(s *modelSem) semaphore.Reply { return m.change(s, q) })
+	}
+	return code(semaphore.CodeNoSem)
 }
 
 func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
@@ -214,8 +219,8 @@ func (m *model) resume(s *modelSem, q Resume) semaphore.Reply {
 	return code(semaphore.CodeUncertain)
 }
 
-// firstUse is like a Create and the Acquire, but all or nothing.
-func (m *model) firstUse(t semaphore.Ticket, q semaphore.Acquire) semaphore.Reply {
+// firstUse creates the semaphore of q and uses it, but all or nothing.
+func (m *model) firstUse(q semaphore.Acquire, use func(*modelSem) semaphore.Reply) semaphore.Reply {
 	var template semaphore.Template
 	if q.Template != nil {
 		template = *q.Template
@@ -245,7 +250,7 @@ func (m *model) firstUse(t semaphore.Ticket, q semaphore.Acquire) semaphore.Repl
 
 	s := m.add(q.Key, capacity, set)
 	s.implicit, s.fromClients = true, !template.Capacity.Set
-	reply := m.acquire(t, s, q)
+	reply := use(s)
 	if reply.Err != nil {
 		m.sems = without(m.sems, s)
 	}
@@ -254,7 +259,7 @@ func (m *model) firstUse(t semaphore.Ticket, q semaphore.Acquire) semaphore.Repl
 
 func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) semaphore.Reply {
 	if s == nil {
-		return m.firstUse(t, q)
+		return m.firstUse(q, func(s *modelSem) semaphore.Reply { return m.acquire(t, s, q) })
 	}
 
 	if g := s.grant(q.Holder); g != nil {
@@ -515,8 +520,11 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 	s.set = set
 	if q.Capacity.Set {
 		s.capacity, s.fromClients = q.Capacity.Value, false
+	} else if q.Reset && !s.fromClients {
+		s.fromClients = true
+		s.capacity = s.limit(0)
 	}
-	if s.implicit {
+	if s.implicit && (!q.Reset || q.Settings != semaphore.Settings{}) {
 		s.implicit, s.set.Idle = false, q.Settings.Idle
 	}
 	if q.Settings.Idle.Set || q.Settings.Rate.Set || q.Settings.Budget.Set || q.Settings.GroupRate.Set || q.Settings.GroupBudget.Set {

@@ -379,7 +379,7 @@ func (in *snapshotReader) readWaiter(sem *semState) error {
 		return errors.New("waiter from the future")
 	case w.permits < 1 || w.permits > semaphore.MaxCapacity:
 		return errors.New("permits out of range")
-	case checkCapacity(w.capacity) != nil || (sem.counts(w.capacity) && w.capacity < w.permits):
+	case checkCapacity(w.capacity) != nil || (sem.counts(w.capacity) && w.capacity < w.permits && !sem.rec.reviewing):
 		return errors.New("capacity out of range")
 	case w.cost < 1:
 		return errors.New("cost out of range")

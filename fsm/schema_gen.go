@@ -1072,6 +1072,12 @@ func packSemaphoreResize(b []byte, v *semaphore.Resize) []byte {
 	if v.User != "" {
 		b = msgp.AppendString(m.key(b, "\xa4User"), v.User)
 	}
+	if v.Reset {
+		b = msgp.AppendBool(m.key(b, "\xa5Reset"), v.Reset)
+	}
+	if v.Template != nil {
+		b = packSemaphoreTemplate(m.key(b, "\xa8Template"), v.Template)
+	}
 	if v.IfRevision != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xaaIfRevision"), v.IfRevision)
 	}
@@ -1089,6 +1095,10 @@ func unpackSemaphoreResize(u *unpacker) (v semaphore.Resize) {
 			v.Settings = unpackSemaphoreSettings(u)
 		case "User":
 			v.User = u.string()
+		case "Reset":
+			v.Reset = u.bool()
+		case "Template":
+			v.Template = new(unpackSemaphoreTemplate(u))
 		case "IfRevision":
 			v.IfRevision = u.int64()
 		default:
@@ -1187,6 +1197,9 @@ func packSemaphoreSetGroup(b []byte, v *semaphore.SetGroup) []byte {
 	if v.IfRevision != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xaaIfRevision"), v.IfRevision)
 	}
+	if v.Template != nil {
+		b = packSemaphoreTemplate(m.key(b, "\xa8Template"), v.Template)
+	}
 	if v.Chained {
 		b = msgp.AppendBool(m.key(b, "\xa7Chained"), v.Chained)
 	}
@@ -1214,6 +1227,8 @@ func unpackSemaphoreSetGroup(u *unpacker) (v semaphore.SetGroup) {
 			v.User = u.string()
 		case "IfRevision":
 			v.IfRevision = u.int64()
+		case "Template":
+			v.Template = new(unpackSemaphoreTemplate(u))
 		case "Chained":
 			v.Chained = u.bool()
 		default:
@@ -1243,6 +1258,9 @@ func packSemaphorePause(b []byte, v *semaphore.Pause) []byte {
 	if v.IfRevision != 0 {
 		b = msgp.AppendInt64(m.key(b, "\xaaIfRevision"), v.IfRevision)
 	}
+	if v.Template != nil {
+		b = packSemaphoreTemplate(m.key(b, "\xa8Template"), v.Template)
+	}
 	return m.end(b)
 }
 
@@ -1261,6 +1279,8 @@ func unpackSemaphorePause(u *unpacker) (v semaphore.Pause) {
 			v.User = u.string()
 		case "IfRevision":
 			v.IfRevision = u.int64()
+		case "Template":
+			v.Template = new(unpackSemaphoreTemplate(u))
 		default:
 			u.unknown(key)
 		}
@@ -2444,6 +2464,31 @@ func unpackSessionChange(u *unpacker) (v sessionChange) {
 			v.grace = time.Duration(u.int64())
 		case "5":
 			v.suspect = u.bool()
+		default:
+			u.unknown(key)
+		}
+	}
+	return v
+}
+
+func packSemaphoreTemplate(b []byte, v *semaphore.Template) []byte {
+	b, m := beginMap(b)
+	if v.Capacity != (semaphore.OptionalInt{}) {
+		b = packSemaphoreOptionalInt(m.key(b, "\xa8Capacity"), &v.Capacity)
+	}
+	if v.Settings != (semaphore.Settings{}) {
+		b = packSemaphoreSettings(m.key(b, "\xa8Settings"), &v.Settings)
+	}
+	return m.end(b)
+}
+
+func unpackSemaphoreTemplate(u *unpacker) (v semaphore.Template) {
+	for range u.mapLen() {
+		switch key := u.key(); key {
+		case "Capacity":
+			v.Capacity = unpackSemaphoreOptionalInt(u)
+		case "Settings":
+			v.Settings = unpackSemaphoreSettings(u)
 		default:
 			u.unknown(key)
 		}

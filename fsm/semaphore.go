@@ -76,7 +76,7 @@ type semState struct {
 	waiters *waiters
 	// Invariant: the slots that are not free are those of the grants and the quarantine.
 	slots slots
-	// Invariant: capacities counts the grants that have a CAPACITY. It is empty if an operator has set the capacity.
+	// Invariant: capacities counts the grants that have a CAPACITY. It does so under an operator's too, for a Reset.
 	capacities capacities
 
 	// inUse and quarantined are the permits in grants and in quarantine.
@@ -143,7 +143,11 @@ func (sem *semState) checkRequest(req *semaphore.Acquire) *semaphore.Error {
 
 // checkWaiter is checkRequest for a waiter. It ignores a capacity that clients set; see stranded.
 func (sem *semState) checkWaiter(w *waiter) *semaphore.Error {
-	if err := checkAtMost(w.permits, sem.operatorCapacity(), "capacity"); err != nil {
+	capacity := sem.operatorCapacity()
+	if sem.counts(w.capacity) {
+		capacity = w.capacity // it may have been queued before a Reset
+	}
+	if err := checkAtMost(w.permits, capacity, "capacity"); err != nil {
 		return err
 	}
 	return sem.checkSize(w.group(), w.permits, w.cost)

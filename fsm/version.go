@@ -17,7 +17,7 @@ import "fmt"
 //     leader before it decides. cluster/version.go does both.
 const (
 	OldestVersion = 1
-	NewestVersion = 3
+	NewestVersion = 4
 )
 
 // The first version of each rule that version 1 does not have.
@@ -28,6 +28,8 @@ const (
 	VersionOnlyGroups = 2
 	// VersionChained: a SetGroup may have the field Chained.
 	VersionChained = 3
+	// VersionReset: a Resize may have the field Reset, and it, a SetGroup and a Pause may have a Template.
+	VersionReset = 4
 )
 
 func checkVersion(version int) error {

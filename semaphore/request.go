@@ -145,6 +145,15 @@ type Resize struct {
 	Settings Settings
 	User     string // the sender, for Change.User
 
+	// Reset undoes an operator's capacity. Capacity is then that of the semaphore's template. If it is unset, the clients set
+	// the capacity again, and the present number stays until one of them has stated another. In Redis mode, the grants from
+	// before count as having stated none. Without Settings, a Reset does not confirm an implicit semaphore.
+	Reset bool
+
+	// Template, if not nil, first creates a missing semaphore, as with an Acquire. It or the request must have a capacity,
+	// and IfRevision must be 0.
+	Template *Template
+
 	// IfRevision makes the request fail with ErrRevision unless it is the semaphore's Info.Revision. 0 matches any
 	// revision. The request raises the revision even if it changes no value, so a copy of it that arrives later fails.
 	IfRevision int64
@@ -162,7 +171,8 @@ type SetGroup struct {
 	Budget OptionalRate // replaces Settings.GroupBudget, and applies in addition to Settings.Budget
 	User   string       // the sender, for Change.User
 
-	IfRevision int64 // as in Resize
+	IfRevision int64     // as in Resize
+	Template   *Template // as in Resize
 
 	// Chained also accepts a revision that only SetGroup requests with the same IfRevision have raised, directly before this
 	// one and in the same atomic batch. So one revision guards a pipeline of changes, and a later copy of it still fails.
@@ -209,6 +219,8 @@ type Pause struct {
 	// IfRevision is as in Resize, and is set only if Duration is 0. Other pauses raise the revision only if they begin
 	// or grow.
 	IfRevision int64
+
+	Template *Template // as in Resize
 }
 
 // Inspect asks for the Info of a semaphore (SEM.INFO).

@@ -1,7 +1,7 @@
 package semaphore
 
-// Template holds the settings that an operator has chosen for the semaphores that an Acquire creates. It must not be
-// modified, because any number of requests share it.
+// Template holds the settings that an operator has chosen for the semaphores that their first request creates. It
+// must not be modified, because any number of requests share it.
 type Template struct {
 	// Capacity is an operator's, and overrules Acquire.Capacity. If it is unset, the Acquire must bring a capacity.
 	Capacity OptionalInt
@@ -21,4 +21,33 @@ func (t *Template) Check() *Error {
 		return Errorf(CodeInvalid, "LEASE exceeds MAXLEASE")
 	}
 	return nil
+}
+
+// TemplateOfChange returns the Template of a Resize, a SetGroup or a Pause, and nil for any other request.
+func TemplateOfChange(request Request) *Template {
+	switch r := request.(type) {
+	case Resize:
+		return r.Template
+	case SetGroup:
+		return r.Template
+	case Pause:
+		return r.Template
+	}
+	return nil
+}
+
+// WithoutTemplate returns a Resize, a SetGroup or a Pause that creates no semaphore, and any other request unchanged.
+func WithoutTemplate(request Request) Request {
+	switch r := request.(type) {
+	case Resize:
+		r.Template = nil
+		return r
+	case SetGroup:
+		r.Template = nil
+		return r
+	case Pause:
+		r.Template = nil
+		return r
+	}
+	return request
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
+	"github.com/semserver/semserver/internal/admin"
 )
 
 type groupOptions struct {
@@ -60,7 +61,11 @@ func (opts *groupOptions) run(ctx context.Context, c *client.Client, out *printe
 		return err
 	}
 
-	if err := c.SetGroup(ctx, opts.name, opts.group, opts.override); err != nil {
+	err := c.SetGroup(ctx, opts.name, opts.group, opts.override)
+	if errors.Is(err, client.ErrNoSemaphore) {
+		err = changeMissing(ctx, c, out, opts.name, admin.GroupChange(opts.name, opts.group, opts.override))
+	}
+	if err != nil {
 		return err
 	}
 

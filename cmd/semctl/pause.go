@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,9 +55,16 @@ func (opts *pauseOptions) run(ctx context.Context, c *client.Client, out *printe
 			return err
 		}
 	}
+	_, infoErr := c.Info(ctx, opts.name) // only for the notice, so any other error does not matter
+	if errors.Is(infoErr, client.ErrUnavailable) {
+		return infoErr
+	}
 	remaining, err := opts.pause(ctx, c, opts.name)
 	if err != nil {
 		return err
+	}
+	if errors.Is(infoErr, client.ErrNoSemaphore) {
+		logCreated(out, opts.name)
 	}
 	return opts.print(out, opts.name, remaining)
 }

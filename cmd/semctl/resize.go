@@ -12,13 +12,15 @@ import (
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/admin"
 )
 
 const resizeHelp = `Change the capacity, the given settings, or both. The value 0 or none switches a
 setting off.
 
 Clients can state a capacity when they acquire. Once you set one here, the
-server ignores theirs until you delete the semaphore, and with it its settings.
+server ignores theirs until you undo that with --reset. If a template has a
+capacity for the semaphore, --reset applies that one.
 
 Shrinking never revokes permits: new grants wait until enough are released. But
 a waiter that needs more than the new capacity fails. Capacity 0 pauses the
@@ -33,7 +35,8 @@ your code or the server's configuration too.`
 
 type resizeOptions struct {
 	name     string
-	capacity int64 // or client.KeepCapacity
+	capacity int64 // or client.KeepCapacity or client.ResetCapacity
+	reset    bool
 	settings client.Settings
 	buckets  semaphoreBuckets
 	glob     bool   // name is a pattern
@@ -48,6 +51,7 @@ func newResizeCommand(a *app) *cobra.Command {
 		Short: "Change the capacity and settings of semaphores",
 		Long:  resizeHelp,
 		Example: `  semctl resize backup 5
+  semctl resize backup --reset
 
   # Change the rate, and switch the budget off
   semctl resize llm --rate 1900/1m --budget 0
@@ -68,6 +72,7 @@ func newResizeCommand(a *app) *cobra.Command {
 	flags := cmd.Flags()
 	defineSettings(flags, &opts.settings)
 	opts.buckets.define(flags)
+	flags.BoolVar(&opts.reset, "reset", false, "give the capacity back to the clients, or to the template")
 	flags.BoolVar(&opts.glob, "glob", false, "resize all semaphores that match NAME as a glob pattern")
 	define(flags, &opts.from, "from", "", optional(semfile.ParseCount), "with --glob, resize only those whose capacity is `n`")
 	flags.BoolVar(&opts.dryRun, "dry-run", false, "with --glob, check and print the changes, but do not make them")
@@ -89,9 +94,14 @@ func (opts *resizeOptions) parse(args []string) (err error) {
 	}
 
 	switch {
+	case opts.reset && (len(args) > 1 || opts.glob):
+		return errors.New("--reset works with neither a CAPACITY nor --glob")
+	case opts.reset:
+		opts.capacity = client.ResetCapacity
 	case opts.capacity == client.KeepCapacity && opts.settings == (client.Settings{}):
 		return errors.New("nothing to change; give a CAPACITY, or a setting such as --rate")
-	case !opts.glob && (opts.from != nil || opts.dryRun):
+	}
+	if !opts.glob && (opts.from != nil || opts.dryRun) {
 		return errors.New("--from and --dry-run require --glob")
 	}
 	return nil
@@ -100,21 +110,39 @@ func (opts *resizeOptions) parse(args []string) (err error) {
 func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *printer) error {
 	// Only the notice needs this, so a user who may not read the semaphore can still resize it.
 	before, err := c.Info(ctx, opts.name)
-	if err != nil && !errors.Is(err, &client.Error{Code: "NOPERM"}) {
-		return err
+	switch {
+	case errors.Is(err, client.ErrNoSemaphore) && !opts.reset:
+		err = changeMissing(ctx, c, out, opts.name, admin.ResizeChange(opts.name, opts.capacity, opts.settings))
+	case err == nil, errors.Is(err, &client.Error{Code: "NOPERM"}):
+		_, err = c.Resize(ctx, opts.name, opts.capacity, opts.settings)
 	}
-
-	if _, err := c.Resize(ctx, opts.name, opts.capacity, opts.settings); err != nil {
+	if err != nil {
 		return err
 	}
 	logEndedHolders(ctx, out, settings.HoldLimitsOf(c, before, opts.settings), false)
 	if err := printSettings(ctx, c, out, opts.name); err != nil {
 		return err
 	}
-	if settings.OverrulesClients(before, opts.capacity) {
+	switch {
+	case opts.reset:
+		logReset(ctx, c, out, opts.name)
+	case settings.OverrulesClients(before, opts.capacity):
 		opts.logOverruled(out)
 	}
 	return nil
+}
+
+// logReset says who sets the capacity after a reset, if the user may read that.
+func logReset(ctx context.Context, c *client.Client, out *printer, name string) {
+	info, err := c.Info(ctx, name)
+	if err != nil {
+		return
+	}
+	text := "the capacity is that of the template again"
+	if info.CapacitySource == client.CapacityFromClients {
+		text = fmt.Sprintf("the clients set the capacity again; it stays at %d until a request brings another", info.Capacity)
+	}
+	out.log(object{{"event", "reset"}, {"capacity_source", string(info.CapacitySource)}}, text)
 }
 
 // logOverruled says that the clients no longer set the capacity, and how to give it back to them.
@@ -124,7 +152,7 @@ func (opts *resizeOptions) logOverruled(out *printer) {
 		verb = "would overrule"
 	}
 
-	const undo = `to undo that, run "semctl delete NAME" while it is unused, which also deletes its settings`
+	const undo = `to undo that, run "semctl resize NAME --reset"`
 	out.log(object{{"event", "overruled"}}, fmt.Sprintf("this %s the capacity in your code from now on; %s", verb, undo))
 }
 

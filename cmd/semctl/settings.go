@@ -10,6 +10,8 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/admin"
 )
 
 // defineSettings adds the flags that create and resize share, apart from semaphoreBuckets. Their names and
@@ -112,6 +114,21 @@ func printSettings(ctx context.Context, c *client.Client, out *printer, name str
 
 	text := fmt.Sprintf("%s; in use %d, available %d", formatValues(settings.Values(info)), info.InUse, info.Available)
 	return out.print(append(subject, infoObject(info)...), text)
+}
+
+// changeMissing sends a change for a semaphore that does not exist, and so has no revision to name. The server creates it if
+// a template matches.
+func changeMissing(ctx context.Context, c *client.Client, out *printer, name string, change admin.Change) error {
+	if err := admin.Send(ctx, c, change); err != nil {
+		return err
+	}
+	logCreated(out, name)
+	return nil
+}
+
+// logCreated lets the user notice a typo in a name.
+func logCreated(out *printer, name string) {
+	out.log(object{{"event", "created"}, {"semaphore", name}}, termtext.Quote(name)+": created from template")
 }
 
 // printUnread reports a change whose result cannot be read, for example without the permission to. The command has

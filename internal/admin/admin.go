@@ -151,7 +151,7 @@ func readInfo(socket *resp.Conn, section string) (map[string]string, error) {
 }
 
 // query runs one command whose reply is a T.
-func query[T string | int64 | []any](ctx context.Context, c *client.Client, options client.ConnOptions, args ...any) (T, error) {
+func query[T any](ctx context.Context, c *client.Client, options client.ConnOptions, args ...any) (T, error) {
 	var reply any
 	err := c.WithConn(ctx, options, func(conn net.Conn) (err error) {
 		reply, err = do(resp.NewConn(conn), args...)

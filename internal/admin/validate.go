@@ -9,7 +9,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Change is a command for [Validate].
+// Change is a command for [Validate] or [Send].
 type Change []any
 
 // CreateChange returns the change that [client.Client.Create] makes.
@@ -28,6 +28,12 @@ func ResizeChange(name string, capacity int64, settings client.Settings) Change 
 // GroupChange returns the change that [client.Client.SetGroup] makes.
 func GroupChange(name, group string, override client.GroupOverride) Change {
 	return override.AppendArgs("SEM.GROUP", name, group)
+}
+
+// Send makes a change without naming a revision. It is not repeated after a lost reply.
+func Send(ctx context.Context, c *client.Client, change Change) error {
+	_, err := query[any](ctx, c, client.ConnOptions{}, change...)
+	return err
 }
 
 // ChangeError reports the first change that the server has rejected.

@@ -43,6 +43,12 @@ func AuthorizeCall(user *acl.User, call *Call) error {
 		acquire.Capacity = 0
 		call.Request = acquire
 	}
+	if template := semaphore.TemplateOfChange(call.Request); template != nil {
+		couldCreateByAcquire := user.CanRun("sem.acquire") && (template.Capacity.Set || user.CanRun("sem.create"))
+		if !couldCreateByAcquire {
+			call.Request = semaphore.WithoutTemplate(call.Request)
+		}
+	}
 	if user.HasGroupRules() {
 		call.Request = semaphore.WithOnlyGroups(call.Request, user.Groups())
 	}

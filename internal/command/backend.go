@@ -52,8 +52,8 @@ func managementCommands() []*Spec {
 			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // it raises other semaphores' tokens too
 			Summary:    "Creates a semaphore, or confirms that it exists with these settings.",
 			Reply:      "`OK`, or `CONFLICT` if it exists with other settings."},
-		{Name: "sem.resize", Usage: "key [capacity]" + settings + revisionUsage, Flags: Write, parse: parseResize,
-			Summary: "Changes the capacity or the settings of a semaphore.",
+		{Name: "sem.resize", Usage: "key [capacity] [RESET]" + settings + revisionUsage, Flags: Write, parse: parseResize,
+			Summary: "Changes the capacity or the settings of a semaphore. RESET gives the capacity back to its template, or else to the clients.",
 			Reply:   "`[capacity, in_use, available]`"},
 		{Name: "sem.pause", Usage: "key ms [GROUP group]" + revisionUsage, Flags: Write | Fast, parse: parsePause,
 			Summary: "Stops granting permits for ms milliseconds, to everyone or to one group. Waiters stay in the queue. If a longer pause is already running, it continues. To end a pause, send 0 as ms.",

@@ -3,6 +3,7 @@ package command
 import (
 	"crypto/rand"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/semserver/semserver/internal/glob"
@@ -163,14 +164,36 @@ func parseResize(p *Parser) semaphore.Request {
 		switch p.option {
 		case "IFREVISION":
 			r.IfRevision = p.token("IFREVISION")
+		case "RESET":
+			r.Reset = true
 		default:
 			parseSetting(p, &r.Settings)
 		}
 	}
-	if !r.Capacity.Set && r.Settings == (semaphore.Settings{}) {
+
+	switch {
+	case r.Reset && r.Capacity.Set:
+		p.failf("RESET cannot be combined with a capacity")
+	case r.Reset:
+		if template := p.templates.find(r.Key); template != nil {
+			r.Capacity = template.Capacity
+		}
+	case !r.Capacity.Set && r.Settings == (semaphore.Settings{}):
 		p.failf("SEM.RESIZE needs a capacity or a setting")
+	case r.IfRevision == 0:
+		r.Template = templateToCreate(p, r.Key, r.Capacity)
 	}
 	return r
+}
+
+// templateToCreate returns the template from which a change creates its semaphore if that is missing, or nil. capacity is the
+// change's own. A key with a * is more likely a pattern that was taken for a name.
+func templateToCreate(p *Parser, key string, capacity semaphore.OptionalInt) *semaphore.Template {
+	template := p.templates.find(key)
+	if template == nil || strings.Contains(key, "*") || (!template.Capacity.Set && !capacity.Set) {
+		return nil
+	}
+	return template
 }
 
 // parseSetting reads the value of the current option into s. The value 0 switches a setting off.
@@ -260,6 +283,9 @@ func parseGroup(p *Parser) semaphore.Request {
 	if r.Chained && r.IfRevision == 0 {
 		p.failf("CHAINED needs IFREVISION")
 	}
+	if r.IfRevision == 0 && !r.Reset {
+		r.Template = templateToCreate(p, r.Key, semaphore.OptionalInt{})
+	}
 	return r
 }
 
@@ -278,6 +304,9 @@ func parsePause(p *Parser) semaphore.Request {
 	// Many clients report the same overload at once. All but one would fail, although their pauses commute.
 	if r.IfRevision != 0 && r.Duration > 0 {
 		p.failf("IFREVISION applies only to the end of a pause: SEM.PAUSE key 0")
+	}
+	if r.Duration > 0 {
+		r.Template = templateToCreate(p, r.Key, semaphore.OptionalInt{})
 	}
 	return r
 }

@@ -309,6 +309,7 @@ paths:
               additionalProperties: false
               properties:
                 capacity: {type: integer, format: int64, description: "From now on, it overrules the capacity of every acquire."}
+                reset: {type: boolean, description: "In place of capacity: gives the capacity back to the template, or else to the acquires."}
                 lease_ms: {type: integer, format: int64, description: "Default lease."}
                 max_lease_ms: {type: integer, format: int64}
                 max_hold_ms: {type: integer, format: int64}

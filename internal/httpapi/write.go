@@ -144,7 +144,7 @@ func create(r *request) response {
 }
 
 func resize(r *request) response {
-	fields := append(settingFields(optionalInteger), field{"if_revision", "IFREVISION", integer})
+	fields := append(settingFields(optionalInteger), field{"reset", "RESET", boolean}, field{"if_revision", "IFREVISION", integer})
 	reply := r.doWithBody("SEM.RESIZE", fields...)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)

@@ -133,6 +133,40 @@ func TestServerTemplateWithIdleMakesRoomForNewLocks(t *testing.T) {
 	}
 }
 
+func TestSemctlChangesCreateFromATemplate(t *testing.T) {
+	t.Parallel()
+	const config = "semaphores:\n  - {match: 'export:*', capacity: 5, max-waiters: 7}\n  - {match: 'open:*', max-waiters: 7}\n"
+	const users = "user default on nopass ~* +@all\nuser tuner on >secret ~* +@all -sem.acquire\n"
+	flags := []string{"--config", tempFile(t, config), "--acl-file", tempFile(t, users)}
+	for mode, n := range map[string]*testserver.Node{
+		"cluster": testserver.Start(t, flags...),
+		"redis":   testserver.StartRedisMode(t, redisd.Run(t).URL(), flags...),
+	} {
+		t.Log(mode)
+		s := &jobServer{Node: n, t: t}
+		s.run("semctl resize export:acme 20", "", 0, "export:acme: created from template")
+		s.run("semctl resize export:acme --reset", "", 0, "capacity 5, max-waiters 7")
+		s.run("semctl pause export:globex 1h", "", 0, "export:globex: created from template")
+		s.run("semctl resize open:acme 3", "", 0, "capacity 3, max-waiters 7")
+		if mode == "cluster" {
+			s.run("semctl group export:initech batch --limit 1", "", 0, "export:initech: created from template")
+		}
+
+		for _, line := range []string{
+			"semctl resize export:new --reset",
+			"semctl pause export:new 0",
+			"semctl resize 'export:*' 20",
+			"semctl pause open:new 1h",
+			"env SEMSERVER_USER=tuner SEMSERVER_PASSWORD=secret semctl resize export:new 20",
+		} {
+			s.run(line, "", 1, "NOSEM")
+		}
+		c := n.Dial()
+		c.MustSend("SEM.RESIZE", "export:new", 20, "IFREVISION", 1)
+		c.WantError("NOSEM")
+	}
+}
+
 func TestServerTakesNoCapacityFromAUserWhoMayNotCreate(t *testing.T) {
 	t.Parallel()
 	const users = "user default on nopass ~* +@all\nuser app on >secret ~* +sem.acquire\n"

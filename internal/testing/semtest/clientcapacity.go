@@ -16,6 +16,10 @@ func clientCapacityCases() []testCase {
 		{"WaiterThatTheCapacityHasLeftBehindIsRejected", waiterThatTheCapacityHasLeftBehindIsRejected},
 		{"CreateAndResizeSettleTheSemaphore", createAndResizeSettleTheSemaphore},
 		{"OtherChangesLeaveTheCapacityToClients", otherChangesLeaveTheCapacityToClients},
+		{"ResetGivesTheCapacityBackToClients", resetGivesTheCapacityBackToClients},
+		{"ResetOfAStoppedSemaphoreServesItsWaiters", resetOfAStoppedSemaphoreServesItsWaiters},
+		{"HoldersFromBeforeAResetLeaveTheCountsIntact", holdersFromBeforeAResetLeaveTheCountsIntact},
+		{"ResetLeavesAnImplicitSemaphoreImplicit", resetLeavesAnImplicitSemaphoreImplicit},
 	}
 }
 
@@ -121,4 +125,72 @@ func otherChangesLeaveTheCapacityToClients(s *sem) {
 		equal(s, "IDLE", info.Settings.Idle, semaphore.OptionalDuration{})
 		s.number(semaphore.Delete{Key: s.key, Force: true})
 	}
+}
+
+func (s *sem) reset() semaphore.Usage {
+	s.Helper()
+	return value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Reset: true})
+}
+
+func resetGivesTheCapacityBackToClients(s *sem) {
+	s.wantRejected(semaphore.CodeNoSem, semaphore.Resize{Key: s.key, Reset: true})
+	s.create(1, semaphore.Settings{MaxWaiters: semaphore.SomeInt(7)})
+	s.grant(semaphore.Acquire{Holder: "a", Lease: long})
+	before := s.info()
+	s.wantRejected(semaphore.CodeConflict, semaphore.Resize{Key: s.key, Reset: true, IfRevision: before.Revision + 1})
+
+	equal(s, "usage", s.reset(), semaphore.Usage{Capacity: 1, InUse: 1})
+	after := s.info()
+	equal(s, "source", after.CapacitySource, semaphore.CapacityFromClients)
+	equal(s, "settings", after.Settings, before.Settings)
+	equal(s, "the revision has risen", after.Revision > before.Revision, true)
+
+	s.wantNoPermit(semaphore.Acquire{Holder: "without"})
+	equal(s, "operator's capacity", s.grant(withCapacity("b", 3)).OperatorCapacity, 0)
+	s.wantUsage(2, 1, 0)
+}
+
+func resetOfAStoppedSemaphoreServesItsWaiters(s *sem) {
+	s.create(0)
+	tooLarge := withCapacity("too large", 2)
+	tooLarge.Permits = 3
+	rejected := s.wait(tooLarge)
+	first := s.wait(withCapacity("first", 2))
+	second := s.wait(semaphore.Acquire{Holder: "second"})
+	third := s.wait(withCapacity("third", 2))
+
+	s.reset()
+	rejected.wantRejected(semaphore.CodeTooMany)
+	first.granted()
+	second.granted()
+	s.wantUsage(2, 0, 1)
+	s.release("first")
+	third.granted()
+}
+
+func holdersFromBeforeAResetLeaveTheCountsIntact(s *sem) {
+	s.grant(withCapacity("before the resize", 5))
+	s.resize(4)
+	s.grant(withCapacity("after the resize", 5))
+	s.reset()
+	s.grant(withCapacity("low", 3))
+	high := s.wait(withCapacity("high", 6))
+
+	s.release("before the resize")
+	high.granted()
+	s.release("after the resize")
+	s.wantUsage(2, 1, 0)
+	s.release("low")
+	s.wantUsage(1, 5, 0)
+}
+
+func resetLeavesAnImplicitSemaphoreImplicit(s *sem) {
+	s.grant(withCapacity("a", 2))
+	s.reset()
+	s.wantNoPermit(withCapacity("b", 1))
+	equal(s, "IDLE", s.info().Settings.Idle, semaphore.Some(Limits().DefaultIdle))
+
+	s.resize(3)
+	s.reset()
+	equal(s, "IDLE after an operator's capacity", s.info().Settings.Idle, semaphore.OptionalDuration{})
 }

@@ -18,6 +18,7 @@ func templateCases() []testCase {
 		{"TemplateCanSwitchIdleOff", templateCanSwitchIdleOff},
 		{"ResizeKeepsTheTemplateButItsIdle", resizeKeepsTheTemplateButItsIdle},
 		{"RejectedFirstUseCreatesNothing", rejectedFirstUseCreatesNothing},
+		{"ChangeCreatesFromItsTemplate", changeCreatesFromItsTemplate},
 	}
 }
 
@@ -123,4 +124,20 @@ func templateLimitsTheFirstGrants(s *sem) {
 	s.wantGrant(replies[0], first)
 	s.wantUsage(1, 8, 0)
 	equal(s, "tokens", s.info().BudgetAvailable, 99)
+}
+
+func changeCreatesFromItsTemplate(s *sem) {
+	t := template(2, semaphore.Settings{MaxLease: semaphore.Some(long)})
+	s.wantRejected(semaphore.CodeInvalid, semaphore.Resize{Key: s.key, Template: t, Settings: semaphore.Settings{Lease: semaphore.Some(2 * long)}})
+	s.wantRejected(semaphore.CodeNoSem, semaphore.Inspect{Key: s.key})
+
+	for capacity, r := range map[int64]semaphore.Request{
+		2: semaphore.Pause{Key: s.key, Template: t, Duration: long},
+		5: semaphore.Resize{Key: s.key, Template: t, Capacity: semaphore.SomeInt(5)},
+	} {
+		equal(s, "error", s.do(r).Err, nil)
+		equal(s, "capacity", s.info().Capacity, capacity)
+		equal(s, "MAXLEASE", s.info().Settings.MaxLease, t.Settings.MaxLease)
+		s.number(semaphore.Delete{Key: s.key})
+	}
 }

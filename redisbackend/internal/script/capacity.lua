@@ -24,7 +24,7 @@
 -- Invariant: Sem.higher_capacities is the size of Keys.capacities.
 -- Invariant: Sem.other_grants is the number of grants that have no CAPACITY, or one above Sem.capacity.
 -- Invariant: Sem.latest_capacity is the CAPACITY of the latest grant that had one, or 0 if that is Sem.capacity.
--- Invariant: higher_capacities, other_grants and latest_capacity are 0 if an operator has set the capacity.
+-- Invariant: higher_capacities, other_grants, latest_capacity and reset_token are 0 if an operator has set the capacity.
 
 local Capacity = {}
 
@@ -74,6 +74,15 @@ end
 -- of returns the CAPACITY of a request, or 0 if it has none or an operator overrules it.
 function Capacity.of(request)
   return Sem.from_clients == 1 and request.capacity or 0
+end
+
+-- of_grant returns the CAPACITY of a grant, or of the terms for one. A grant from before a reset counts as having none,
+-- because counting them all anew could exceed the work limit.
+function Capacity.of_grant(grant)
+  if grant.token and grant.token <= Sem.reset_token then
+    return 0
+  end
+  return grant.capacity
 end
 
 -- is_open reports whether the next grant may raise Sem.capacity. That is so if no operator has set the capacity, and no
@@ -130,7 +139,7 @@ end
 -- count records that count grants with this CAPACITY were added, or removed if count is negative. Call it before
 -- updating Sem.grant_count.
 function Capacity.count(requested, count)
-  if requested == Sem.capacity or Sem.from_clients == 0 then
+  if (requested == Sem.capacity and requested > 0) or Sem.from_clients == 0 then
     return
   end
   if requested > 0 then
@@ -182,8 +191,16 @@ function Capacity.set(capacity)
     Capacity.forget_grants()
     Sem.latest_capacity = 0
     Sem.from_clients = 0
+    Sem.reset_token = 0
   end
   Permits.resize(capacity)
+end
+
+-- reset undoes Capacity.set. All grants so far, and those up to a token, count as having no CAPACITY.
+function Capacity.reset(token)
+  Sem.from_clients = 1
+  Sem.reset_token = math.max(token, Sem.last_token, 1)
+  Sem.other_grants = Sem.grant_count
 end
 
 return Capacity

@@ -26,6 +26,9 @@ type generator struct {
 	byClients bool
 	// clockRuns is false for every fifth seed. No lease ends then, so the modes must agree in more details.
 	clockRuns bool
+	// beforeReset says that an operator has set the capacity, and will reset it. No request has a CAPACITY meanwhile, because
+	// only cluster mode would remember that of a holder.
+	beforeReset bool
 }
 
 func newGenerator(seed uint64) generator {
@@ -128,7 +131,11 @@ func (g generator) request() semaphore.Request {
 		return semaphore.Create{Key: "k", Capacity: g.capacity(), Settings: g.settings(), MinToken: g.Int64N(2), IfAbsent: g.oneIn(2)}
 	case 1:
 		capacity := semaphore.OptionalInt{Set: !g.byClients, Value: g.capacity()}
-		return semaphore.Resize{Key: "k", Capacity: capacity, Settings: g.settings(), IfRevision: g.expectation()}
+		r := semaphore.Resize{Key: "k", Capacity: capacity, Settings: g.settings(), IfRevision: g.expectation()}
+		if r.IfRevision == 0 {
+			r.Template = g.template()
+		}
+		return r
 	case 2:
 		return pick[semaphore.Request](g,
 			semaphore.Delete{Key: "k", Force: g.oneIn(2)},
@@ -151,9 +158,21 @@ func (g generator) request() semaphore.Request {
 	}
 }
 
+// template mostly returns nil.
+func (g generator) template() *semaphore.Template {
+	if g.byClients || !g.oneIn(4) {
+		return nil
+	}
+	return &semaphore.Template{Capacity: pick(g, semaphore.OptionalInt{}, semaphore.SomeInt(g.capacity())), Settings: g.settings()}
+}
+
 func (g generator) pause() semaphore.Pause {
 	if g.throttled && !g.oneIn(3) {
-		return semaphore.Pause{Key: "k", Duration: pick(g, step/2, 2*step)}
+		r := semaphore.Pause{Key: "k", Duration: pick(g, step/2, 2*step)}
+		if template := g.template(); template != nil && template.Capacity.Set {
+			r.Template = template
+		}
+		return r
 	}
 	return semaphore.Pause{Key: "k", IfRevision: g.expectation()}
 }
@@ -179,6 +198,7 @@ func (g generator) acquire() semaphore.Acquire {
 		Capacity:   1 + g.Int64N(5),
 		NewToken:   g.oneIn(6),
 		MaxWaiters: pick[int64](g, 0, 0, 0, 1, 3),
+		Template:   g.template(),
 	}
 
 	// If several leases end in one step, cluster mode serves the queue after each, and Redis mode after all. A waiter
@@ -186,9 +206,8 @@ func (g generator) acquire() semaphore.Acquire {
 	if r.Wait > 0 && g.clockRuns {
 		r.Create = true
 	}
-	if g.oneIn(4) && !g.byClients {
-		capacity := pick(g, semaphore.OptionalInt{}, semaphore.SomeInt(g.capacity()))
-		r.Template = &semaphore.Template{Capacity: capacity, Settings: g.settings()}
+	if g.beforeReset {
+		r.Create = false
 	}
 	if g.throttled {
 		r.Priority = pick(g, 0, 0, step, 2*step, semaphore.MaxPriority)

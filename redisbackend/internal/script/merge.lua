@@ -124,7 +124,7 @@ local function count(grant)
   if not Slots.claim(Record.slots(grant)) then
     return false
   end
-  Capacity.make_room_for(grant.capacity)
+  Capacity.make_room_for(Capacity.of_grant(grant))
   Grants.add_to_totals(grant, 1)
   return true
 end

@@ -43,7 +43,8 @@ func TestAgreesWithClusterMode(t *testing.T) {
 		withSlots := !g.clockRuns // Redis mode may free the slot of an expired lease later
 
 		var history []string
-		for range 40 {
+		g.beforeReset = g.byClients && g.oneIn(2)
+		for round := range 40 {
 			if g.clockRuns {
 				f.advance(pick(g, 0, 0, step))
 			}
@@ -56,6 +57,12 @@ func TestAgreesWithClusterMode(t *testing.T) {
 			}
 
 			batch := g.batch()
+			if g.beforeReset && round < 10 {
+				batch = slices.Insert(batch, 0, any(semaphore.Create{Key: "k", Capacity: g.capacity(), IfAbsent: true}))
+			} else if g.beforeReset {
+				batch = append(batch, semaphore.Resize{Key: "k", Reset: true, Settings: pick(g, semaphore.Settings{}, g.settings())})
+				g.beforeReset = false
+			}
 			for _, request := range batch {
 				drawn.add(request)
 				history = append(history, fmt.Sprintf("\n%s %s", f.now.Format("05.0"), format(request)))

@@ -28,7 +28,7 @@ end
 -- reports whether it did. is_first says that the waiter is being served.
 local function remove_if_unservable(waiter, is_first)
   -- A capacity that clients set is final only for a waiter without CAPACITY, when no release can raise it any more.
-  local capacity = Sem.operator_capacity() or 0
+  local capacity = Sem.operator_capacity() or waiter.capacity
   if is_first and waiter.capacity == 0 and Capacity.is_open() then
     capacity = Sem.capacity
   end

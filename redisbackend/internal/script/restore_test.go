@@ -161,6 +161,27 @@ func TestRestoresMergeInAnyOrder(t *testing.T) {
 	}
 }
 
+func TestResetSurvivesALoss(t *testing.T) {
+	a, b := setup(t, 4)
+	a.do(semaphore.Delete{}, withCapacity("before the resize", 2), resize(4), withCapacity("after the resize", 2))
+	older := a.read()
+	restart := a.snapshot()
+	a.advance(time.Millisecond)
+	b.do(semaphore.Resize{Reset: true}, withCapacity("after the reset", 3))
+	newer := b.read()
+
+	for _, lose := range []func(){restart, func() { a.raw("FLUSHDB") }} {
+		for _, order := range [][]semaphoreCopy{{newer}, {older, newer}, {newer, older}} {
+			lose()
+			a.restore(order...)
+			a.want("nil 1 1 x@0 y@1 nil", withCapacity("x", 9), release("before the resize"), release("after the resize"),
+				withCapacity("x", 9), withCapacity("y", 9), withCapacity("z", 9))
+			a.want("1 z@2 more@3", release("after the reset"), withCapacity("z", 9), withCapacity("more", 9))
+			a.checkKeys()
+		}
+	}
+}
+
 func TestOlderSightingDoesNotProlongALeaseThatRedisKnowsToBeShortened(t *testing.T) {
 	a, b := setup(t, 1)
 	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 1, Lease: time.Hour})

@@ -113,6 +113,9 @@ func appendCost(args []any, r semaphore.Release) []any {
 // logResize logs the settings that the request states, with the names that they have in SEM.INFO.
 func (l *Log) logResize(client semaphore.Client, r semaphore.Resize, usage semaphore.Usage) {
 	args := []any{"semaphore", r.Key, "capacity", usage.Capacity, "in_use", usage.InUse}
+	if r.Reset {
+		args = append(args, "reset", true)
+	}
 	args = appendDuration(args, "lease_ms", r.Settings.Lease)
 	args = appendDuration(args, "max_lease_ms", r.Settings.MaxLease)
 	args = appendDuration(args, "max_hold_ms", r.Settings.MaxHold)
