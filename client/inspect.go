@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math"
 	"time"
 )
 
@@ -95,6 +96,13 @@ func (c *Client) Holders(ctx context.Context, name string) iter.Seq2[HolderInfo,
 // Unstable: it may change in any release.
 func (c *Client) FirstHolders(ctx context.Context, name string, n int) ([]HolderInfo, error) {
 	return c.firstHolders(ctx, name, n, n)
+}
+
+// AllHolders returns the grants of the semaphore that info describes. It asks for no larger pages than that has needed, so the
+// server can answer many such calls in one batch.
+// Unstable: it may change in any release.
+func (c *Client) AllHolders(ctx context.Context, info Info) ([]HolderInfo, error) {
+	return c.firstHolders(ctx, info.Name, math.MaxInt, int(info.Holders)+1)
 }
 
 // firstHolders returns up to n rows of SEM.HOLDERS with the given options. count is the size of the first page. A page

@@ -1,10 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
+	"sync"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -69,7 +72,8 @@ func Holder(id string) Option {
 	}
 }
 
-// HolderPrefix adds a recognizable prefix to the random holder ID. It has no effect with Holder.
+// HolderPrefix replaces the "HOST-PID-" at the start of the random holder ID. "semctl release --host" then no longer finds
+// the holder. It has no effect with Holder.
 func HolderPrefix(prefix string) Option { return func(r *request) { r.holderPrefix = prefix } }
 
 // Exclusive makes Acquire return ErrHolderInUse if another holder or waiter has the same Holder.
@@ -175,8 +179,14 @@ type request struct {
 	failOpenDelay time.Duration
 }
 
+// defaultHolderPrefix names this machine and process, so that an operator can find the holder.
+var defaultHolderPrefix = sync.OnceValue(func() string { //nolint:gochecknoglobals // never changes
+	host, _ := os.Hostname() // empty after an error
+	return fmt.Sprintf("%s-%d-", cmp.Or(host, "unknown"), os.Getpid())
+})
+
 func newRequest(name string, options []Option) (*request, error) {
-	r := &request{name: name, permits: 1, timeout: Forever}
+	r := &request{name: name, permits: 1, timeout: Forever, holderPrefix: defaultHolderPrefix()}
 	r.apply(options)
 	if !r.customHolder {
 		r.holder = r.holderPrefix + rand.Text()

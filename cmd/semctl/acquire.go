@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"os/signal"
 	"syscall"
 	"time"
@@ -190,8 +188,6 @@ func (r *requestFlags) options() []client.Option {
 	}
 	if r.holder != "" {
 		options = append(options, client.Holder(r.holder))
-	} else {
-		options = append(options, client.HolderPrefix(holderPrefix()))
 	}
 	if r.label != "" { // an empty label would replace the proxy's default
 		options = append(options, client.Label(r.label))
@@ -206,10 +202,4 @@ func (r *requestFlags) options() []client.Option {
 		options = append(options, client.Takeover())
 	}
 	return options
-}
-
-// holderPrefix names this machine and process, so that an operator can find the holder.
-func holderPrefix() string {
-	host, _ := os.Hostname() // empty after an error
-	return fmt.Sprintf("%s-%d-", cmp.Or(host, "semctl"), os.Getpid())
 }

@@ -14,7 +14,7 @@ func TestUnknownAgesAreNotShownAsZero(t *testing.T) {
 	for _, got := range []string{
 		formatInfo(info, false),
 		fmt.Sprint(semaphoreRow(info)),
-		fmt.Sprint(holderRow(client.HolderInfo{Holder: "raw"})),
+		fmt.Sprint(grantRow(grant{HolderInfo: client.HolderInfo{Holder: "raw"}})),
 	} {
 		if !strings.Contains(got, "unknown") {
 			t.Errorf("got %q, want an unknown age", got)

@@ -103,6 +103,37 @@ func (out *printer) note(line string) {
 	_, _ = fmt.Fprintln(out.stderr, line) // a failure of stderr cannot be reported
 }
 
+// progress counts the steps of a long command on a terminal's stderr.
+type progress struct {
+	out     *printer // nil without a terminal
+	what    string
+	count   int
+	shownAt time.Time // or the start; a short command shows nothing
+}
+
+func (out *printer) progress(what string) *progress {
+	p := &progress{what: what, shownAt: time.Now()}
+	if isTerminal(os.Stderr) && !out.json {
+		p.out = out
+	}
+	return p
+}
+
+func (p *progress) add() {
+	p.count++
+	if p.out != nil && time.Since(p.shownAt) > time.Second/4 {
+		p.shownAt = time.Now()
+		_, _ = fmt.Fprintf(p.out.stderr, "\r%d %s", p.count, p.what) // a failure of stderr cannot be reported
+	}
+}
+
+// end erases the line.
+func (p *progress) end() {
+	if p.out != nil {
+		_, _ = fmt.Fprint(p.out.stderr, "\r\x1b[K")
+	}
+}
+
 // printNegative reports a negative result, such as "not held", and returns the error that makes semctl exit with
 // status. With --json, it prints o on stdout, and message is not shown.
 func (out *printer) printNegative(status int, o object, message string) error {

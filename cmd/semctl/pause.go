@@ -83,9 +83,9 @@ func (opts *pauseOptions) runGlob(ctx context.Context, c *client.Client, out *pr
 
 	changed := 0
 	pause := func(ctx context.Context, name string) (time.Duration, error) { return opts.pause(ctx, c, name) }
-	unknown, err := settings.PauseAll(ctx, names, pause, func(p settings.Paused) error {
+	unknown, err := settings.ForEach(ctx, names, func(name string) string { return name }, pause, func(name string, remaining time.Duration) error {
 		changed++
-		return opts.print(out, p.Name, p.Remaining)
+		return opts.print(out, name, remaining)
 	})
 	if err != nil {
 		return explainPartial(out, err, changed, unknown, "run the command again")

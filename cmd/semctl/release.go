@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -21,21 +23,48 @@ type releaseOptions struct {
 
 func newReleaseCommand(a *app) *cobra.Command {
 	opts := releaseOptions{token: client.AnyToken}
+	var host hostRelease
 	cmd := &cobra.Command{
 		Use:   "release NAME HOLDER",
-		Short: "Release a holder's permits",
+		Short: "Release the permits of a holder, or of a dead host",
 		Long: `Release a holder's permits. A holder that is still running finds out at its next
 renewal. Exits with status 1 if the holder has no permit.
 
 The server assumes that you are releasing someone else's permit, and logs a
-forced release. If the permit is your own, pass --own.`,
+forced release. If the permit is your own, pass --own.
+
+With --host in place of NAME and HOLDER, semctl shows the grants of that host on
+all semaphores, asks, and releases them. It cannot know that the host is dead,
+so switch it off first. It releases only holders whose ID semctl or one of the
+libraries has generated, and none if one of them renews its lease meanwhile.`,
 		Example: `  # Free the permit of a machine that is gone
   semctl release reboot host-7
 
   # Release your own permit
-  semctl release reboot host-7 --own`,
+  semctl release reboot host-7 --own
+
+  # Clean up after a host
+  semctl release --host batch-1`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if host.host == "" {
+				return argsFromUsage(cmd, args)
+			}
+			if len(args) > 0 {
+				return errors.New("--host takes the place of NAME and HOLDER")
+			}
+			return nil
+		},
 		ValidArgsFunction: a.complete(semaphoreNames, holderIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			given := cmd.Flags().Changed
+			switch {
+			case host.host != "" && slices.ContainsFunc([]string{"token", "cost", "own"}, given):
+				return errors.New("--token, --cost and --own do not work with --host")
+			case host.host != "":
+				return a.withClient(cmd, host.run)
+			case slices.ContainsFunc([]string{"include-persist", "dry-run", "yes"}, given):
+				return errors.New("--include-persist, --dry-run and --yes require --host")
+			}
 			opts.name = args[0]
 			opts.holder = args[1]
 			return a.withSemaphore(cmd, opts.name, opts.run)
@@ -44,6 +73,10 @@ forced release. If the permit is your own, pass --own.`,
 	define(cmd.Flags(), &opts.token, "token", "", intAtLeast(1), "release only if the fencing token is `n`")
 	define(cmd.Flags(), &opts.cost, "cost", "", optional(intAtLeast(0)), "replace the estimated cost by the real cost `n`")
 	cmd.Flags().BoolVar(&opts.own, "own", false, "the permit is your own; do not log the release as forced")
+	define(cmd.Flags(), &host.host, "host", "", nonEmpty, "release all grants of the host with this `name`")
+	cmd.Flags().BoolVar(&host.persistent, "include-persist", false, "with --host, also release grants without a lease")
+	cmd.Flags().BoolVar(&host.dryRun, "dry-run", false, "with --host, only show the grants")
+	host.confirm.define(cmd)
 	return cmd
 }
 

@@ -154,6 +154,28 @@ func TestSemctlConfirmationPrompt(t *testing.T) {
 	}
 }
 
+func TestSemctlReleasesNothingOfAHostThatRenews(t *testing.T) {
+	t.Parallel()
+	const silent, renewing = "batch-1-7-0123456789abcdef", "batch-1-8-0123456789abcdef"
+	for mode, s := range map[string]*jobServer{"cluster": startEmptyJobServer(t), "redis": startJobServerOnRedis(t)} {
+		t.Log(mode)
+		s.do("SEM.ACQUIRE", "a", "CAPACITY", 1, "HOLDER", silent, "LEASE", 600_000)
+		s.do("SEM.ACQUIRE", "b", "CAPACITY", 1, "HOLDER", renewing, "LEASE", 600_000)
+		for _, renews := range []bool{true, false} {
+			term := s.shell()
+			term.Enter("semctl release --host batch-1")
+			term.Await(silent, "Switch it off first", "Really release 2 grants of host batch-1? [y/N]")
+			want := "2 of 2 grants released"
+			if renews {
+				s.do("SEM.RENEW", "b", renewing)
+				want = "host batch-1 is alive"
+			}
+			term.Press("y", "Enter")
+			term.Await(want)
+		}
+	}
+}
+
 func TestSemctlOutageIsReportedWhileRetrying(t *testing.T) {
 	t.Parallel()
 	s := startJobServer(t)

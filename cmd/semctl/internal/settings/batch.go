@@ -22,6 +22,21 @@ type outcome[R any] struct {
 	err     error
 }
 
+// ForEach calls do for many items at a time, and reports the results like [Plan.Apply]. name returns the semaphore of an item.
+// It skips one that has been deleted.
+func ForEach[T, R any](
+	ctx context.Context, items []T, name func(T) string, do func(context.Context, T) (R, error), done func(T, R) error,
+) (unknown []string, err error) {
+	apply := func(ctx context.Context, item T) outcome[func() error] {
+		result, err := do(ctx, item)
+		if err != nil {
+			return failedMatch[func() error](name(item), err)
+		}
+		return outcome[func() error]{change: new(func() error { return done(item, result) })}
+	}
+	return applyInBatches(ctx, items, apply, func(report func() error) error { return report() })
+}
+
 // applyInBatches calls apply for each of the items, and passes the changes to applied in the order of the items. It works on
 // a batch of items at a time, and stops after the first batch with an error. applied has then seen all that was changed,
 // apart from the semaphores in unknown, which may have been changed too.

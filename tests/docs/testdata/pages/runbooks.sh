@@ -20,3 +20,16 @@ check_backup() {
   matches 'restored 2 semaphores with 1 holder, as of' <"$STEP.out"
   semctl holders db | matches job-1
 }
+
+acquire_as_two_hosts() {
+  semctl acquire reports --capacity 2 --holder batch-1-4711-9f2c4e6a8b0d1f3c --lease 1h
+  semctl acquire reports --capacity 2 --holder batch-10-4711-9f2c4e6a8b0d1f3c --lease 1h
+}
+
+check_release_of_host() {
+  echo 'semctl release --host batch-1' >"$SCRATCH/release"
+  confirm "$SCRATCH/release"
+  matches '1 of 1 grants released' <"$STEP.out"
+  semctl holders reports | matches batch-10-
+  semctl delete reports --force --yes
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,8 +22,8 @@ func TestPausesShareTheirRoundTrips(t *testing.T) {
 		start := time.Now()
 
 		var paused []string
-		unknown, err := PauseAll(t.Context(), []string{"a", "deleted", "lost", "b"}, pause, func(p Paused) error {
-			paused = append(paused, p.Name)
+		unknown, err := ForEach(t.Context(), []string{"a", "deleted", "lost", "b"}, strings.Clone, pause, func(name string, _ time.Duration) error {
+			paused = append(paused, name)
 			return nil
 		})
 
