@@ -1,161 +1,199 @@
 """Usage: protect-a-database.py FUNCTION [ARGUMENT...]
 
-The jobs of protect-a-database.sh. They use the page's permits.py and database.py.
+The jobs of protect-a-database.sh. They use the files in examples/postgres.
 """
 
-import itertools
+import asyncio
 import os
-import select
-import signal
-import socket
+import subprocess
 import sys
-import threading
 import time
+import traceback
 import unittest
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
-import database
-import permits
+import guard
 import psycopg
-import redis
+
 import semserver
 
-signal.signal(signal.SIGTERM, signal.default_int_handler)  # as the page advises
+# A step of a transaction is a statement, or a function that blocks between two statements.
+type Step = str | Callable[[], None]
+type Transact = Callable[[list[Step]], None]
+
+INSERT = "INSERT INTO sales VALUES (current_setting('application_name'), pg_backend_pid())"
+LONG_QUERY = "SELECT pg_sleep(3600)"
+
+# Those of guard.py would end a transaction that the loss of its permit has failed to end.
+NO_TIMEOUTS = "SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0"
+
 expect = unittest.TestCase()
 
 
 def wait_until(condition: Callable[[], object]) -> None:
-    give_up = time.monotonic() + 240
+    give_up = time.monotonic() + 120
     while not condition():
         expect.assertLess(time.monotonic(), give_up)
         time.sleep(0.05)
 
 
-def is_held(name: str) -> bool:
-    with semserver.Client() as client:
-        return client.info(name).in_use == 1
+# Each of the next three functions runs transactions with one example. It imports that late, because SQLAlchemy is slow
+# to load, and because database.py connects.
 
 
-def fail() -> None:
-    with permits.hold("ends", 1, "test"):
-        raise RuntimeError("broken")
+@contextmanager
+def with_threads(label: str) -> Iterator[Transact]:
+    import database  # noqa: PLC0415
+
+    def transact(steps: list[Step]) -> None:
+        with database.transaction(label) as db:
+            for step in steps:
+                if isinstance(step, str):
+                    db.execute(step)
+                else:
+                    step()
+
+    yield transact
 
 
-def wait(seconds: str) -> None:
-    with permits.hold("ends", 1, "test", wait=float(seconds)):
-        print("granted")
+@contextmanager
+def with_sqlalchemy(label: str) -> Iterator[Transact]:
+    import database_sqlalchemy  # noqa: PLC0415
+    from sqlalchemy import text  # noqa: PLC0415
+
+    def transact(steps: list[Step]) -> None:
+        with database_sqlalchemy.transaction(label) as session:
+            for step in steps:
+                if isinstance(step, str):
+                    session.execute(text(step))
+                else:
+                    step()
+
+    yield transact
 
 
-def share() -> None:
-    @permits.hold("shared", 2, "test")
-    def job() -> None:
-        wait_until(Path("finish-shared").exists)
+@contextmanager
+def with_asyncio(label: str) -> Iterator[Transact]:
+    import database_asyncio  # noqa: PLC0415
 
-    with ThreadPoolExecutor(8) as pool:
-        for future in [pool.submit(job) for _ in range(8)]:
-            future.result()
+    async def transact(steps: list[Step]) -> None:
+        async with database_asyncio.transaction(label) as db:
+            for step in steps:
+                if isinstance(step, str):
+                    await db.execute(step)
+                else:
+                    await asyncio.to_thread(step)
 
-
-def write(name: str, seconds: str = "") -> None:
-    """Hold the only permit of "job", and append the name to work.log until the time is over or on_lost stops it."""
-    steps = range(int(seconds) * 100) if seconds else itertools.count()
-    stopped = threading.Event()
-    with permits.hold("job", 1, name, lease=10, wait=120) as permit:
-        permit.on_lost(lambda _: stopped.set())
-        for _ in steps:
-            if stopped.wait(0.01):
-                break
-            with open("work.log", "a") as log:
-                print(name, file=log)
-
-
-def survive_restarts() -> None:
-    """Its lease outlasts a slow restart. It renews all the time, so that some renewals meet the outage."""
-    with permits.hold("restart", 8, "test", lease=120, wait=300) as permit:
-        while not Path("finish").exists():
-            permit.renew_at = 0
-            time.sleep(0.1)
-
-
-def query(client: str, when: str, *settings: str) -> None:
-    """Insert a row, and stay in a long query or before the commit, until something stops the job. The settings override the page's."""
-    database.OPTIONS += "".join(f" -c {setting}" for setting in settings)
-    hold = {"library": semserver.permit, "loop": permits.hold}[client]
-    with hold("query", capacity=1, label=client, lease=10) as permit, database.transaction(permit) as db:
-        db.execute("INSERT INTO sales VALUES (1)")
-        if when == "during":
-            db.execute("SELECT pg_sleep(3600)")
-        else:
-            print("inserted", flush=True)
-            select.select([db.fileno()], [], [], 240)  # returns when the connection is shut down
-
-
-def sql(statement: str) -> None:
-    with psycopg.connect() as db:
-        print(db.execute(statement).fetchone()[0])
-
-
-def interrupt() -> None:
-    """Stop blocks in several ways. It prints only what goes wrong."""
-    # SIGTERM arrives in the middle of a transaction. The clean-up must still have the permit.
-    with expect.assertRaises(KeyboardInterrupt), permits.hold("stop", 1, "test") as permit:
+    with asyncio.Runner() as runner:
+        runner.run(database_asyncio.pool.open())
         try:
-            with database.transaction(permit) as db, suppress(Exception):
-                db.execute("INSERT INTO sales VALUES (1)")
-                os.kill(os.getpid(), signal.SIGTERM)
-                time.sleep(60)
+            yield lambda steps: runner.run(transact(steps))
         finally:
-            expect.assertTrue(is_held("stop"))
-    expect.assertFalse(is_held("stop"))
-
-    # The interrupt arrives between the grant and the block.
-    with patch.object(threading.Thread, "start", side_effect=KeyboardInterrupt), expect.assertRaises(KeyboardInterrupt):
-        with permits.hold("stop", 1, "test"):
-            expect.fail("the block has started")
-    expect.assertFalse(is_held("stop"))
-
-    # The main thread ends first. The block must keep its renewals, and release afterwards.
-    working = threading.Event()
-
-    def outlive_the_main_thread() -> None:
-        with permits.hold("stop", 1, "test") as permit:
-            working.set()
-            threading.main_thread().join()
-            deadline = permit.deadline
-            permit.renew_at = 0
-            wait_until(lambda: permit.deadline > deadline)
-
-    threading.Thread(target=outlive_the_main_thread).start()
-    working.wait()
+            runner.run(database_asyncio.pool.close())
 
 
-def fail_over() -> None:
-    """Skip an address that refuses connections and one that never answers, to acquire, to renew and to release."""
-    with socket.create_server(("127.0.0.1", 7001)):
-        permits.URLS = ["redis://127.0.0.1:7000", "redis://127.0.0.1:7001", "redis://127.0.0.1:7360"]
-        for seconds in (0, 3600):
-            with permits.hold("addresses", 1, "test", wait=seconds) as permit:
-                deadline = permit.deadline
-                permit.urls.rotate(-1)
-                permit.renew_at = 0
-                wait_until(lambda: permit.deadline > deadline)
-                permit.urls.rotate(-1)
-            expect.assertFalse(is_held("addresses"))
+def check_example(name: str) -> None:
+    """Run transactions that succeed, fail and lose their permits. The name marks their permits, sessions and rows."""
+    os.environ["PGAPPNAME"] = name
+    example = {"threads": with_threads, "sqlalchemy": with_sqlalchemy, "asyncio": with_asyncio}[name]
+    monitor = psycopg.connect(autocommit=True, application_name="monitor")
+
+    def count(query: str) -> int:
+        [(number,)] = monitor.execute(query, (name,)).fetchall()
+        return int(number)
+
+    def sales() -> int:
+        return count("SELECT count(*) FROM sales WHERE example = %s")
+
+    def sessions(condition: str) -> int:
+        return count(f"SELECT count(*) FROM pg_stat_activity WHERE application_name = %s AND {condition}")
+
+    def long_queries() -> int:
+        return sessions(f"state = 'active' AND query = '{LONG_QUERY}'")
+
+    def revoke() -> None:
+        with semserver.Client() as client:
+            [holder] = [grant.holder for grant in client.holders("db") if grant.label == name]
+        subprocess.run(["semctl", "release", "db", holder], check=True)
+
+    def revoke_during_the_query() -> None:
+        wait_until(long_queries)
+        revoke()
+
+    def revoke_and_await_the_rollback() -> None:
+        revoke()
+        wait_until(lambda: sessions("xact_start IS NOT NULL") == 0)
+
+    def expect_loss(transact: Transact, steps: list[Step]) -> None:
+        earlier_sales = sales()
+        with expect.assertRaisesRegex(semserver.PermitLostError, "lost the permit of 'db'") as caught:
+            transact([NO_TIMEOUTS, INSERT, *steps])
+
+        # The block has released its permit, so the next holder's query can be running by now.
+        expect.assertEqual(long_queries(), 0)
+        expect.assertNotIn("OperationalError", "".join(traceback.format_exception(caught.exception)))
+
+        # The transaction is rolled back, and the next one gets a connection that works.
+        transact([INSERT])
+        expect.assertEqual(sales(), earlier_sales + 1)
+
+    with monitor, example(name) as transact, ThreadPoolExecutor() as operator:
+        # Transactions commit, and reuse their connections.
+        for _ in range(10):
+            transact([INSERT])
+        expect.assertEqual(sales(), 10)
+        expect.assertLess(count("SELECT count(DISTINCT backend) FROM sales WHERE example = %s"), 10)
+
+        # The database's own errors stay what they are.
+        with expect.assertRaisesRegex(Exception, "division by zero"):
+            transact([INSERT, "SELECT 1 / 0"])
+        expect.assertEqual(sales(), 10)
+
+        # The permit is lost during a query, before a further one, and before the commit.
+        # PostgreSQL notices the first loss late, which shows whether the block waits for that.
+        revocation = operator.submit(revoke_during_the_query)
+        expect_loss(transact, ["SET LOCAL client_connection_check_interval = '1s'", LONG_QUERY])
+        revocation.result()
+        expect_loss(transact, [revoke_and_await_the_rollback, LONG_QUERY])
+        expect_loss(transact, [revoke_and_await_the_rollback])
+
+        # The block ends even if PostgreSQL does not react to the disconnect. One example is enough for guard.py.
+        if name == "threads":
+            revocation = operator.submit(revoke_during_the_query)
+            with patch.object(guard, "STOP_TIMEOUT", 0.1), expect.assertRaises(semserver.PermitLostError):
+                transact([NO_TIMEOUTS, "SET LOCAL client_connection_check_interval = 0", LONG_QUERY])
+            revocation.result()
+            expect.assertEqual(long_queries(), 1)
+            count("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE application_name = %s")
 
 
-def log_in() -> None:
-    url = "rediss://app:{}@sem-1:7360?ssl_ca_certs=ca.pem"
-    permits.URLS = [url.format("password")]
-    with permits.hold("login", 1, "test"):
-        pass
+def lose_after_the_commit() -> None:
+    """No statement follows the loss, so the driver cannot tell that its connection is broken."""
+    with semserver.Client() as client, psycopg.connect() as db:
+        permit = client.acquire("late", capacity=1)
+        with guard.disconnect_on_loss(permit, db.fileno(), discard=db.close):
+            client.close()
+        expect.assertTrue(db.closed)
 
-    permits.URLS = [url.format("wrong")]
-    with expect.assertRaises(redis.AuthenticationError), permits.hold("login", 1, "test", wait=3600):
-        pass
+
+def serve() -> None:
+    """Be a web service on port 8000, which runs the statement of each request."""
+    import database  # noqa: PLC0415
+    import fastapi  # noqa: PLC0415
+    import uvicorn  # noqa: PLC0415
+
+    def query(statement: str) -> str:
+        with database.transaction("request") as db:
+            db.execute(statement)
+        return "served"
+
+    app = fastapi.FastAPI()
+    app.add_api_route("/", query)
+    uvicorn.run(app)
 
 
 def lock() -> None:

@@ -3,168 +3,79 @@
 
 job=(python3 "$TESTDATA/pages/protect-a-database.py")
 
-start_servers() {
-  export PYTHONPATH=$PWD # for the page's files
+# show_core prints the part of database.py that the page shows. The comparison leaves out the page's comments.
+show_core() { sed -n '/^pool = /,$ { s/  # .*//; p }' examples/postgres/database.py; }
+
+# check_examples starts the servers, and tests the files in examples/postgres. The page's own blocks can then import them.
+check_examples() {
+  export PYTHONPATH=$PWD/examples/postgres
   start_server
   start_postgres
-  run-sql <(echo 'CREATE TABLE sales (amount int)')
-}
+  sql 'CREATE TABLE sales (example text, backend int)'
 
-check_several_addresses() { "${job[@]}" fail_over; }
-
-check_tls_and_login() {
-  restart_server_with_tls
-  "${job[@]}" log_in
+  check_transactions
+  check_deployment
+  check_crash
 }
 
 check_advisory_locks() { "${job[@]}" lock; }
 
-# revoke SEMAPHORE releases the permit of its only holder.
-revoke() { semctl release "$1" "$(semctl holders "$1" --json | jq -r .holder)"; }
+sql() { psql --no-psqlrc --tuples-only --no-align --command "$1"; }
 
-# has_queries N succeeds if PostgreSQL is running that many of the jobs' long queries.
+# has_queries N succeeds if PostgreSQL is running that many long queries.
 has_queries() {
-  "${job[@]}" sql "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'SELECT pg_sleep%'" | matches "^$1$"
+  sql "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'SELECT pg_sleep%'" | matches "^$1$"
 }
 
-has_no_sales() { "${job[@]}" sql 'SELECT count(*) FROM sales' | matches '^0$'; }
+# request STATEMENT has the web service run it.
+request() { curl --get --data-urlencode "statement=$1" localhost:8000; }
 
-# check_that_every_end_frees_the_permit ends a job by an exception, and two waits by a timeout and by a signal.
-check_that_every_end_frees_the_permit() {
-  "${job[@]}" fail |& matches 'RuntimeError: broken'
-  has_field ends in_use 0
-
-  semctl acquire ends --holder other --lease 1h
-  "${job[@]}" wait 0.1 |& matches 'no permit of ends was granted'
-
-  "${job[@]}" wait 60 &
-  await has_field ends waiters 1
-  kill $!
-  wait $! || true
-  has_field ends waiters 0
-  semctl release ends other
-  has_field ends in_use 0
-}
-
-# check_that_threads_can_share_a_function calls one from eight threads. With one holder ID, none of them would wait.
-check_that_threads_can_share_a_function() {
-  "${job[@]}" share &
-  await has_field shared waiters 6
-  has_field shared in_use 2
-
-  touch finish-shared
-  wait $!
-  has_field shared in_use 0
-}
-
-# check_that_revoked_job_stops releases a job's permit, so that its next renewal returns 0.
-check_that_revoked_job_stops() {
-  "${job[@]}" write revoked &>revoked.log &
-  await grep revoked work.log
-  semctl holders job --json | matches '"label":"revoked"'
-  semctl holders job --json | matches "\"holder\":\"$(uname -n)-$!-" # as the runbook for a stuck permit expects
-  revoke job
-  await grep 'the permit of job is lost' revoked.log
-  rm work.log
-}
-
-# check_that_stopped_block_rolls_back stops blocks in several ways. None of them may print anything.
-check_that_stopped_block_rolls_back() {
-  "${job[@]}" interrupt &>stop.log || echo "exit status $?" >>stop.log
-  diff /dev/null stop.log
-  has_field stop in_use 0
-  has_no_sales
-}
-
-# check_that_lost_permit_ends_the_transaction revokes a permit during a query, and between the last query and the commit.
-check_that_lost_permit_ends_the_transaction() {
-  local client
-  for client in library loop; do
-    "${job[@]}" query $client during statement_timeout=0 &>during.log &
-    await has_queries 1
-    revoke query
-    wait $! || true
-    matches OperationalError <during.log
-    await has_queries 0
-
-    "${job[@]}" query $client between &>$client.log &
-    await grep inserted $client.log
-    revoke query
-    wait $! || true
-    matches 'Permit(Lost)?Error: ' <$client.log
-    has_no_sales
-  done
-}
-
-# check_that_queries_end_with_their_client kills a job during its query, with the page's interval and without it.
-# Neither has a statement_timeout, which would end the query too.
-check_that_queries_end_with_their_client() {
-  "${job[@]}" query loop during statement_timeout=0 &
-  await has_queries 1
-  kill -KILL $!
-  await has_queries 0
-  semctl delete query --force --yes
-
-  "${job[@]}" query loop during statement_timeout=0 client_connection_check_interval=0 &
-  await has_queries 1
-  kill -KILL $!
-  await has_field query expirations 1
-  has_queries 1
-}
-
-# check_that_examples_survive_restarts stops the server, and then kills it. Meanwhile, permits.py and the two examples for
-# redis-py of docs/reference/clients.md each have one job that holds a permit, and one that waits.
-check_that_examples_survive_restarts() {
-  local field example pid pids=()
-  semctl create restart 3
-  for field in in_use waiters; do
-    "${job[@]}" survive_restarts &
+# check_transactions tests the three examples at once, because each loss takes until the next renewal.
+check_transactions() {
+  local example pid pids=()
+  for example in threads sqlalchemy asyncio; do
+    "${job[@]}" check_example $example &
     pids+=($!)
-    for example in redispy redispyaio; do
-      PYTHONPATH=tests/clients/redis/python/$example python3 "$TESTDATA/pages/protect-a-database-restart.py" &
-      pids+=($!)
-    done
-    await has_field restart "$field" 3
   done
-
-  restart_server
-  await has_blocked_clients 3
-  stop 7360 KILL
-  restart_server
-  await has_blocked_clients 3
-  has_field restart in_use 3
-
-  touch finish
+  "${job[@]}" lose_after_the_commit
   for pid in "${pids[@]}"; do
     wait "$pid"
   done
-  has_field restart in_use 0
-  has_field restart expirations 0
+  has_field db in_use 0
 }
 
-has_blocked_clients() { redis-cli -p 7360 INFO clients | matches "^blocked_clients:$1\b"; }
+# check_deployment sends SIGTERM to the service during a request, which runs until the table "finish" has a row.
+check_deployment() {
+  sql 'CREATE TABLE finish ()'
+  serve 8000 "${job[@]}" serve &>service.log
+  request "DO 'BEGIN WHILE NOT EXISTS (TABLE finish) LOOP PERFORM pg_sleep(0.05); END LOOP; END'" >response &
+  await has_field db in_use 1
 
-# check_that_cut_off_job_stops_before_its_successor_starts drops all packets of a job's machine, so that its renewals get
-# no reply at all. A job that stops only at the reply 0 would work on beside the second one.
-check_that_cut_off_job_stops_before_its_successor_starts() {
-  local second
-  start_network
-  start_server --listen 0.0.0.0:7360 --protected-mode no
-  on node-1 env SEMSERVER_URLS=redis://SERVER:7360 "${job[@]}" write first &>first.log &
-  await grep first work.log
-  "${job[@]}" write second 1 &
-  second=$!
-  await has_field job waiters 1
+  { await grep 'Waiting for connections to close' service.log && sql 'INSERT INTO finish DEFAULT VALUES'; } &
+  stop 8000
+  wait
+  matches served <response
+  has_field db in_use 0
+  has_field db expirations 0
+}
 
-  # A short outage does no harm. It also makes the second job wait for longer than a lease.
-  ip link set node-1 nomaster
-  await grep 'renewal failed' first.log
-  ip link set node-1 master switch
-  await has_field job renewals '[3-9]'
+# check_crash kills the service while it holds all permits. The first request of its replacement must get one before
+# its wait ends, which the default lease would not allow.
+check_crash() {
+  serve 8000 "${job[@]}" serve
+  for _ in {1..8}; do
+    request 'SELECT pg_sleep(3600)' &
+  done
+  run-sql <(echo 'SELECT pg_sleep(3600)') & # without OPTIONS
+  await has_queries 9
+  semctl holders db --json | jq --slurp --exit-status 'length == 8 and all(.remaining_ms <= 10000)'
 
-  ip link set node-1 nomaster
-  wait $second
-  uniq work.log | paste -s -d ' ' | matches '^first second$'
-  has_field job expirations 1
-  await grep 'the permit of job is lost' first.log
+  kill -KILL $!
+  stop 8000 KILL
+  serve 8000 "${job[@]}" serve
+  request 'SELECT 1' | matches served
+
+  # Only the query without OPTIONS has outlived its client.
+  has_queries 1
+  await has_field db expirations 8
 }
