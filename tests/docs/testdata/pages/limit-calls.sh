@@ -22,6 +22,50 @@ check_advice_for_a_rate() {
   )
 }
 
+# check_rates_in_redis_mode takes the page's three semaphores in the page's order. A customer may run 2 exports, and all
+# together 3. The rate allows one an hour, so that the result does not depend on the machine's speed.
+check_rates_in_redis_mode() {
+  local -x SEMSERVER_ADDR=127.0.0.1:7370
+  cat >rates.yaml <<'END'
+semaphores:
+  - {match: "export:*", capacity: 2}
+  - {match: "rate:*", capacity: 2, rate: 1/1h}
+END
+  serve 6380 redis-server --port 6380 --save ''
+  serve 7370 env -u SEMSERVER_ADDR semserver --redis redis://127.0.0.1:6380 --config rates.yaml --listen 127.0.0.1:7370 --http 127.0.0.1:7372
+  await semctl create exports 3
+
+  # Five exports gather while the total is full. When it becomes free, only one of them may start.
+  semctl acquire exports --holder other --permits 3 --lease 1h
+  for _ in 1 2 3 4 5; do
+    (export_for acme &) # a subshell keeps them out of the page's jobs
+  done
+  await has_field export:acme waiters 3
+  await has_field exports waiters 2
+  semctl release exports other
+  await has_field rate:acme waiters 2
+  await has_field export:acme waiters 2
+  diff <(echo acme) started.log
+
+  # The other four leave room for another customer.
+  export_for globex
+  diff <(printf '%s\n' acme globex) started.log
+
+  semctl delete export:acme --force --yes # ends the four
+  stop 7370
+  stop 6380
+}
+
+# export_for CUSTOMER appends the name to started.log, once it has the permits that the page advises for Redis mode.
+export_for() {
+  local name flags=()
+  # shellcheck disable=SC2016 # the backticks are Markdown
+  for name in $(sed -n 's/.*in this order: \([^.]*\)\..*/\1/p' docs/guides/limit-calls.md | tr -d '`,'); do
+    flags+=(--sem "${name/acme/$1}")
+  done
+  semctl run "${flags[@]}" --wait 2m -- echo "$1" >>started.log
+}
+
 await_model() {
   await listening 8000
   await listening 8080
