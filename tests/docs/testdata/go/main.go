@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/semserver/semserver/client"
@@ -22,6 +24,7 @@ var (
 	_ = fmt.Println
 	_ = http.Get
 	_ = io.Copy
+	_ = signal.NotifyContext
 	_ time.Duration
 	_ tls.Config
 )
@@ -49,5 +52,17 @@ func work(ctx context.Context) error {
 }
 
 func load(ctx context.Context, _ *client.Permit) error { return work(ctx) }
+
+// runBatch gets SIGTERM in the middle of its work.
+func runBatch(ctx context.Context, _ *client.Permit) error {
+	if err := work(ctx); err != nil {
+		return err
+	}
+	if err := syscall.Kill(os.Getpid(), syscall.SIGTERM); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
 
 func callAPI(ctx context.Context, _ int64) error { return work(ctx) }

@@ -84,6 +84,15 @@ class Example {
         }
     }
 
+    /** Gets SIGTERM in the middle of its work. It leaves the thread interrupted, which must not prevent the release. */
+    static String runBatch() throws Exception {
+        work();
+        new ProcessBuilder("sh", "-c", "kill " + ProcessHandle.current().pid()).start();
+        longCall();
+        Thread.currentThread().interrupt();
+        return "stopped";
+    }
+
     /** A service that runs "work" before it answers. It starts when a block first uses one of the fields. */
     static class Web {
         static HttpClient http = HttpClient.newHttpClient();

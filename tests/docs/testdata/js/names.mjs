@@ -22,6 +22,13 @@ function* rows() {
   for (;;) yield "row";
 }
 
+// It gets SIGTERM in the middle of its work.
+async function runBatch(signal) {
+  work();
+  process.kill(process.pid, "SIGTERM");
+  await sleep(3_600_000, undefined, { signal });
+}
+
 async function printResponse(handler) {
   const response = await handler(new Request(url));
   const hours = Math.round(response.headers.get("Retry-After") / 3600);
@@ -38,5 +45,6 @@ Object.assign(globalThis, {
   askModel: async () => ({ usage: { total_tokens: 4500 } }),
   rows: rows(),
   save: () => sleep(100),
+  runBatch,
   printResponse,
 });

@@ -4,6 +4,8 @@ The imports have other names here, so that a block fails if its page lacks one.
 """
 
 import itertools as _itertools
+import os as _os
+import signal as _signal
 import subprocess as _subprocess
 import time as _time
 from types import SimpleNamespace as _Record
@@ -31,6 +33,19 @@ async def hang():
     import asyncio
 
     await asyncio.Event().wait()
+
+
+def run_batch() -> None:
+    """Gets SIGTERM in the middle of its work."""
+    work()
+    _os.kill(_os.getpid(), _signal.SIGTERM)
+    _time.sleep(3600)
+
+
+async def arun_batch() -> None:
+    work()
+    _os.kill(_os.getpid(), _signal.SIGTERM)
+    await hang()
 
 
 def warm_cache():
