@@ -18,6 +18,7 @@ import (
 func concurrencyCases() []testCase {
 	return []testCase{
 		{"ManyClientsNeverExceedCapacity", manyClientsNeverExceedCapacity},
+		{"ResizesAndResetsFailNoRequest", resizesAndResetsFailNoRequest},
 		{"RandomClientsLoseNoPermits", randomClientsLoseNoPermits},
 		{"LongQueueIsServedInOrder", longQueueIsServedInOrder},
 	}
@@ -69,14 +70,36 @@ func (o *observer) fault(format string, args ...any) {
 }
 
 func manyClientsNeverExceedCapacity(s *sem) {
-	const capacity, clients, rounds = 5, 20, 40
+	const capacity = 5
 	s.create(capacity)
+	s.runManyClients(capacity, func(client int) semaphore.Acquire { return semaphore.Acquire{Permits: 1 + int64(client%3)} })
+	equal(s, "capacity", s.info().Capacity, capacity)
+}
+
+func resizesAndResetsFailNoRequest(s *sem) {
+	const capacity = 5
+	s.create(capacity)
+	s.runManyClients(capacity, func(client int) semaphore.Acquire {
+		switch client {
+		case 0:
+			s.resize(2)
+		case 1:
+			s.reset()
+		}
+		return withCapacity("", capacity)
+	})
+}
+
+// runManyClients lets clients acquire and release at once. Each calls next for its next request.
+func (s *sem) runManyClients(capacity int64, next func(client int) semaphore.Acquire) {
+	const clients, rounds = 20, 40
 	watch := newObserver()
 	var all sync.WaitGroup
 	for c := range clients {
 		all.Go(func() {
 			for round := range rounds {
-				r := s.request(semaphore.Acquire{Holder: fmt.Sprint(c, "-", round), Permits: 1 + int64(c%3), Lease: long, Wait: long})
+				r := s.request(next(c))
+				r.Holder, r.Lease, r.Wait = fmt.Sprint(c, "-", round), long, long
 				reply := s.do(r)
 				if w, waits := reply.Value.(*semaphore.Waiting); waits {
 					reply = s.newWaiter(r, w).outcome()
@@ -98,8 +121,8 @@ func manyClientsNeverExceedCapacity(s *sem) {
 		s.Error(fault)
 	}
 	equal(s, "grants", len(watch.tokens), clients*rounds)
-	s.wantUsage(0, capacity, 0)
 	i := s.info()
+	s.wantUsage(0, i.Capacity, 0)
 	equal(s, "grants counted", i.Counters.GrantsImmediate+i.Counters.GrantsWaited, clients*rounds)
 	equal(s, "releases counted", i.Counters.Releases, clients*rounds)
 }
