@@ -17,14 +17,15 @@ const maxBatchBytes = 64 << 10
 type batch struct {
 	calls  []command.Call
 	bytes  int // the size of the commands on the wire
+	rows   int // that its listings ask for
 	memory int // an estimate, until the replies are encoded; EXEC counts its calls here too
 
 	lastSize int // the calls in the previous batch, to allocate the array in one step
 }
 
-// addToBatch adds a request or a SEM.POLL to the batch. It executes the batch if that is full, and after two kinds
-// of request. One is a blocking SEM.ACQUIRE, because later commands must not run until it has its reply. The other
-// is a listing, such as SEM.HOLDERS, so that only one page of rows is in memory at a time.
+// addToBatch adds a request or a SEM.POLL to the batch. It executes the batch if that is full, and after a blocking
+// SEM.ACQUIRE, because later commands must not run until that has its reply. An ordinary page of a listing, such as
+// SEM.HOLDERS, fills a batch, so that only about one is in memory at a time.
 func (c *conn) addToBatch(call *command.Call, size int) {
 	if err := c.enterListings(call.Rows); err != nil {
 		c.writeError(err) // enterListings has executed the batch
@@ -40,12 +41,13 @@ func (c *conn) addToBatch(call *command.Call, size int) {
 	}
 	b.calls = append(b.calls, *call)
 	b.bytes += size
+	b.rows += call.Rows
 	b.memory += memoryOfCalls(1, size)
 
 	switch {
 	case call.Blocks():
 		c.execBlocking()
-	case call.Rows > 0 || len(b.calls) == semaphore.MaxBatch || b.bytes >= maxBatchBytes:
+	case b.rows >= semaphore.DefaultCount || len(b.calls) == semaphore.MaxBatch || b.bytes >= maxBatchBytes:
 		c.execBatch()
 	}
 }

@@ -49,6 +49,19 @@ func TestListingEndsBatch(t *testing.T) {
 	}
 }
 
+// "semctl holders" reads a few rows of each semaphore, and a batch for each would cost a write to disk.
+func TestSmallListingsShareABatch(t *testing.T) {
+	const listings = 2 * maxRowsInProgress / 10 // a row that stayed in the gate would block the rest
+	r := start(t)
+	c := r.pipe(t)
+	c.send("SEM.CREATE k 1000").want("+OK\r\n")
+	go c.raw(strings.Repeat(request("SEM.HOLDERS k COUNT 10"), listings))
+	c.want(strings.Repeat("*2\r\n$1\r\n0\r\n*0\r\n", listings))
+	if got, want := slices.Max(r.fake.batchSizes()), semaphore.DefaultCount/10; got != want {
+		t.Errorf("the largest batch has %d listings, want %d", got, want)
+	}
+}
+
 // An acquire allocates its holder ID and its request, and the backend its grant and its slots. Everything else is
 // reused, or shared by the batch.
 func TestAllocationsOfPipelinedAcquire(t *testing.T) {

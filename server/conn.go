@@ -47,7 +47,7 @@ type conn struct {
 
 	// pages holds the encoded replies to listings, from the backend's answer until they are written.
 	pages     [][]byte
-	leaveGate func() // set from enterListings until the listings are encoded
+	leaveGate []func() // one from each enterListings, until the listings are encoded
 
 	// unsent lists the revocable grants in the write buffer, in the order of their offsets.
 	//

@@ -37,17 +37,19 @@ func (c *conn) enterListings(rows int) error {
 	if !ok {
 		return errTooManyListings
 	}
-	c.leaveGate = leave
+	c.leaveGate = append(c.leaveGate, leave)
 	return nil
 }
 
-// leaveListings charges the encoded listing to the buffer limit, and only then lets the next one begin.
+// leaveListings charges the encoded listings to the buffer limit, and only then lets the next ones begin.
 func (c *conn) leaveListings() {
 	if c.leaveGate == nil {
 		return
 	}
 	c.chargeBuffers()
-	c.leaveGate()
+	for _, leave := range c.leaveGate {
+		leave()
+	}
 	c.leaveGate = nil
 }
 
