@@ -66,25 +66,25 @@ func findGrants(ctx context.Context, c *client.Client, out *printer, host string
 	}
 	slices.SortFunc(held, func(a, b client.Info) int { return strings.Compare(a.Name, b.Name) })
 
-	var grants []grant
-	read := func(ctx context.Context, info client.Info) ([]grant, error) { return grantsOf(ctx, c, info, host) }
-	_, err := settings.ForEach(ctx, held, func(info client.Info) string { return info.Name }, read, func(_ client.Info, found []grant) error {
-		progress.add()
-		grants = append(grants, found...)
-		return nil
-	})
-	return grants, err
+	return grantsOf(ctx, c, held, host, progress.add)
 }
 
-// grantsOf is findGrants for one semaphore.
-func grantsOf(ctx context.Context, c *client.Client, info client.Info, host string) ([]grant, error) {
-	holders, err := c.AllHolders(ctx, info)
+// grantsOf is findGrants for some semaphores. It calls done after each.
+func grantsOf(ctx context.Context, c *client.Client, semaphores []client.Info, host string, done func()) ([]grant, error) {
+	read := func(ctx context.Context, info client.Info) ([]client.HolderInfo, error) {
+		holders, err := c.AllHolders(ctx, info)
+		return slices.DeleteFunc(holders, func(h client.HolderInfo) bool { return host != "" && !mayBeOf(h.Holder, host) }), err
+	}
+
 	var grants []grant
-	for _, holder := range holders {
-		if host == "" || mayBeOf(holder.Holder, host) {
+	name := func(info client.Info) string { return info.Name }
+	_, err := settings.ForEach(ctx, semaphores, name, read, func(info client.Info, holders []client.HolderInfo) error {
+		done()
+		for _, holder := range holders {
 			grants = append(grants, grant{info.Name, holder})
 		}
-	}
+		return nil
+	})
 	return grants, err
 }
 
@@ -123,7 +123,7 @@ func (opts *hostRelease) run(ctx context.Context, c *client.Client, out *printer
 	if err := opts.confirm.ask(ctx, fmt.Sprintf("release %d grants of host %s", len(grants), termtext.Quote(opts.host))); err != nil {
 		return err
 	}
-	if err := opts.checkStillSilent(ctx, c, out, listed); err != nil {
+	if err := opts.checkStillSilent(ctx, c, listed); err != nil {
 		return fmt.Errorf("%w; nothing was released", err)
 	}
 	return releaseAll(ctx, c, out, grants)
@@ -151,19 +151,23 @@ func (opts *hostRelease) choose(out *printer, listed []grant) (chosen []grant) {
 }
 
 // checkStillSilent returns an error if the host has renewed a lease since the listing.
-func (opts *hostRelease) checkStillSilent(ctx context.Context, c *client.Client, out *printer, listed []grant) error {
+func (opts *hostRelease) checkStillSilent(ctx context.Context, c *client.Client, listed []grant) error {
 	const rounding = 5 * time.Millisecond
 	type id struct {
 		semaphore string
 		holder    string
 	}
 	ends := map[id]time.Duration{}
-	for _, g := range listed {
+	var semaphores []client.Info
+	for i, g := range listed {
 		ends[id{g.semaphore, g.Holder}] = g.leaseEnd()
+		if i == 0 || g.semaphore != listed[i-1].semaphore {
+			semaphores = append(semaphores, client.Info{Name: g.semaphore, Holders: 1})
+		}
 	}
 
 	// A new grant proves nothing, because a dead host's waiter can still get one.
-	current, err := findGrants(ctx, c, out, opts.host)
+	current, err := grantsOf(ctx, c, semaphores, opts.host, func() {})
 	for _, g := range current {
 		before, wasListed := ends[id{g.semaphore, g.Holder}]
 		if wasListed && hostOf(g.Holder) == opts.host && g.leaseEnd()-before > rounding {
