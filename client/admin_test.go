@@ -117,11 +117,6 @@ func TestCommandIsRepeatedOnlyIfALateCopyIsHarmless(t *testing.T) {
 			replies:  []string{holderPage(7), testutil.HangUp, one},
 			commands: []string{lookUp, "SEM.RELEASE s h TOKEN 7", "SEM.RELEASE s h TOKEN 7"},
 		},
-		"release through a server that cannot look up one holder": {
-			call:     release,
-			replies:  []string{"-ERR syntax error\r\n", holderPage(7), one},
-			commands: []string{lookUp, "SEM.HOLDERS s CURSOR 0 COUNT 500", "SEM.RELEASE s h TOKEN 7"},
-		},
 		"release whose first page is empty": {
 			call:     release,
 			replies:  []string{"*2\r\n+5\r\n*0\r\n", holderPage(7), one},

@@ -131,26 +131,10 @@ func (c *Client) firstHolders(ctx context.Context, name string, n, count int, op
 // findHolder returns the grant of one holder, and reports whether there is one.
 func (c *Client) findHolder(ctx context.Context, name, holder string) (HolderInfo, bool, error) {
 	rows, err := c.firstHolders(ctx, name, 1, searchPageSize, "HOLDER", holder)
-	if errors.Is(err, &Error{Code: "ERR"}) {
-		return c.scanForHolder(ctx, name, holder) // a server that is not yet upgraded has no option HOLDER
-	}
 	if err != nil || len(rows) == 0 {
 		return HolderInfo{}, false, err
 	}
 	return rows[0], true, nil
-}
-
-// scanForHolder is like findHolder, but reads the grants of all others too.
-func (c *Client) scanForHolder(ctx context.Context, name, holder string) (HolderInfo, bool, error) {
-	for candidate, err := range c.Holders(ctx, name) {
-		if err != nil {
-			return HolderInfo{}, false, err
-		}
-		if candidate.Holder == holder {
-			return candidate, true, nil
-		}
-	}
-	return HolderInfo{}, false, nil
 }
 
 // Waiters iterates over the waiters of a semaphore. Those of one group are in queue order.
