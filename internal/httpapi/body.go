@@ -2,13 +2,13 @@ package httpapi
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 )
 
 // A field maps a member of a JSON body to arguments of a SEM command. This package checks only the type of the value.
@@ -81,17 +81,20 @@ func arguments(body []byte, fields []field) ([]string, error) {
 }
 
 // parseObject returns the members of a JSON object that are not null. It rejects those that are not in fields.
-func parseObject(body []byte, fields []field) (map[string]json.RawMessage, error) {
+func parseObject(body []byte, fields []field) (map[string]jsontext.Value, error) {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil, nil
 	}
-	var members map[string]json.RawMessage
-	if err := json.Unmarshal(body, &members); err != nil {
-		return nil, invalidf("the body must be a valid JSON object")
-	}
 
-	if name, repeated := repeatedMember(body); repeated {
-		return nil, invalidf("field %.64q is given twice", name)
+	// The decoder rejects a repeated name, of which a proxy that checks the request might use the other value. It also rejects
+	// invalid Unicode. If that became U+FFFD, two holders with different IDs would share one permit.
+	var members map[string]jsontext.Value
+	err := json.Unmarshal(body, &members)
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
+		return nil, invalidf("field %.64q is given twice", syntax.JSONPointer.LastToken())
+	}
+	if err != nil {
+		return nil, invalidf("the body must be a JSON object, and its text must be valid UTF-8, without unpaired surrogates")
 	}
 
 	known := make([]string, len(fields))
@@ -111,30 +114,8 @@ func parseObject(body []byte, fields []field) (map[string]json.RawMessage, error
 	return members, nil
 }
 
-// repeatedMember returns the first name that occurs twice in a valid JSON object. Unmarshal would silently use the last
-// value, whereas a proxy that checks the request may use the first.
-func repeatedMember(object []byte) (name string, repeated bool) {
-	decoder := json.NewDecoder(bytes.NewReader(object))
-	_, _ = decoder.Token() // the opening brace
-
-	seen := map[string]bool{}
-	for decoder.More() {
-		token, _ := decoder.Token()
-		name, _ := token.(string)
-		if seen[name] {
-			return name, true
-		}
-		seen[name] = true
-
-		if err := decoder.Decode(new(json.RawMessage)); err != nil {
-			break
-		}
-	}
-	return "", false
-}
-
 // translate returns the words that stand for value in a command.
-func (f field) translate(value json.RawMessage) ([]string, error) {
+func (f field) translate(value jsontext.Value) ([]string, error) {
 	argument := string(value)
 	switch f.kind {
 	case boolean:
@@ -149,9 +130,6 @@ func (f field) translate(value json.RawMessage) ([]string, error) {
 		if err := json.Unmarshal(value, &argument); err != nil {
 			return nil, invalidf("field %q must be a string", f.name)
 		}
-		if strings.ContainsRune(argument, utf8.RuneError) && !isUnicode(value) {
-			return nil, invalidf("field %q must be valid UTF-8, without unpaired surrogates", f.name)
-		}
 	case integer, optionalInteger, secondInteger, suboption:
 		if _, err := strconv.ParseInt(argument, 10, 64); err != nil {
 			return nil, invalidf("field %q must be an integer", f.name)
@@ -162,14 +140,4 @@ func (f field) translate(value json.RawMessage) ([]string, error) {
 		return []string{argument}, nil
 	}
 	return []string{f.keyword, argument}, nil
-}
-
-// escapeSequence matches each escape in a valid JSON string, and a surrogate pair as one. Its group is an unpaired surrogate.
-var escapeSequence = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)|\\.`)
-
-// isUnicode reports whether a valid JSON string has only Unicode characters. Unmarshal replaces anything else by U+FFFD,
-// so two holders with different IDs would share one permit.
-func isUnicode(literal []byte) bool {
-	isUnpaired := func(match [][]byte) bool { return match[1] != nil }
-	return utf8.Valid(literal) && !slices.ContainsFunc(escapeSequence.FindAllSubmatch(literal, -1), isUnpaired)
 }
