@@ -1,4 +1,5 @@
 // Compiles src/ twice: to ES modules in dist/esm, and to CommonJS in dist/cjs. Run it with "npm run build".
+// Node.js can require an ES module, but Jest 30 cannot without a flag.
 import { execSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 
