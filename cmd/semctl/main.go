@@ -64,6 +64,11 @@ Durations need a unit: 300ms, 5s, 1h30m, 7d.`,
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return startup.ShortenUnknownFlag(cmd.Flags(), err) })
 	root.SetVersionTemplate("semctl {{.Version}}\n")
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", ".FlagUsagesWrapped 80"))
+	printUsage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		startup.HideSwitchValues(cmd.Flags())
+		return printUsage(cmd)
+	})
 	root.PersistentFlags().AddFlagSet(a.connection.flags())
 	root.PersistentFlags().BoolVar(&a.out.json, "json", false, "print JSON, one object per line")
 

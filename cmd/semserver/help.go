@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/semserver/semserver/cmd/internal/startup"
 )
 
 const helpHeader = `semserver is a distributed semaphore server that speaks the Redis protocol.
@@ -68,6 +70,7 @@ func fullHelp() string {
 func describeSections(sections ...*pflag.FlagSet) string {
 	var b strings.Builder
 	for _, section := range sections {
+		startup.HideSwitchValues(section)
 		b.WriteString("\n" + section.Name() + ":\n" + section.FlagUsagesWrapped(helpWidth))
 	}
 	return b.String()

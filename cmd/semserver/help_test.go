@@ -54,3 +54,9 @@ func TestClusterExampleIsTheDocumentedOne(t *testing.T) {
 	}
 	equal(t, "example", example, strings.Fields(command.FindString(string(page))))
 }
+
+func TestHelpShowsSwitchesWithoutAValue(t *testing.T) {
+	if help := fullHelp(); !strings.Contains(help, "\n  -h, --help  ") || strings.Contains(help, "[=true|false]") {
+		t.Errorf("got:\n%s", help)
+	}
+}
