@@ -27,6 +27,7 @@ var readmeBlocks = []struct {
 		directives: map[string]string{"prints": "api 1/5"},
 	},
 	{begins: "$ redis-cli -p 7360 SEM.ACQUIRE"},
+	{begins: "docker build", kind: docpage.Skip}, // tests/deploy/image.sh runs the image
 	{begins: "for i in 1 2 3", directives: map[string]string{"prints": "granted"}},
 	{begins: "bin/semserver --redis", prepare: "wait\nstart_redis", kind: docpage.Serves, directives: map[string]string{"serves": "7360"}},
 	{begins: "$ redis-cli -p 7360 SEM.CREATE", directives: map[string]string{"retry": ""}},
