@@ -86,8 +86,8 @@ func groupCommands() []*Spec {
 		{Name: "sem.group", Usage: "key group [LIMIT n] [WEIGHT n]" + bucketUsage + " [RESET]" + revisionUsage + " [CHAINED]", Flags: Write | Admin, parse: parseGroup,
 			Summary: "Sets the limit, weight, rate or budget of a group. With LIMIT 0, the group gets no new permits. RESET returns the group to the semaphore's defaults, before the other options apply.",
 			Reply:   "`OK`"},
-		{Name: "sem.groups", Usage: "key [CURSOR cursor] [COUNT n] [GROUP group]", Flags: Readonly, parse: parseGroups,
-			Summary: "Lists the groups that are in use or have settings of their own. A group is in use while it has holders or waiters, is paused, or has recently spent from its rate or budget. To look up one group, name it with GROUP.",
+		{Name: "sem.groups", Usage: "key [CURSOR cursor] [COUNT n] [MATCH pattern] [GROUP group]", Flags: Readonly, parse: parseGroups,
+			Summary: "Lists the groups that are in use or have settings of their own. A group is in use while it has holders or waiters, is paused, or has recently spent from its rate or budget. MATCH filters them by name. To look up one group, name it with GROUP.",
 			Reply:   "`[cursor, [row, ...]]`; see [SEM.GROUPS columns](#semgroups-columns)."},
 	}
 }

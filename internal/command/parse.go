@@ -352,6 +352,8 @@ func parseGroups(p *Parser) semaphore.Request {
 			r.Cursor = p.cursor("CURSOR")
 		case "COUNT":
 			r.Count = parseCount(p)
+		case "MATCH":
+			p.call.Match = glob.Compile(p.text("MATCH"))
 		case "GROUP":
 			r.Group = p.text("GROUP")
 			r.HasGroup = true

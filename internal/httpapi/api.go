@@ -50,7 +50,7 @@ func (s *Server) apiRoutes() http.Handler {
 	read("/v1/semaphores/{name}", reads, getSemaphore)
 	read("/v1/semaphores/{name}/holders", reads, listHolders, "match", "cursor", "count")
 	read("/v1/semaphores/{name}/waiters", reads, listWaiters, "match", "cursor", "count")
-	read("/v1/semaphores/{name}/groups", reads, listGroups, "cursor", "count", "group")
+	read("/v1/semaphores/{name}/groups", reads, listGroups, "match", "cursor", "count", "group")
 	read("/v1/semaphores/{name}/overview", reads, getOverview, "count")
 
 	// These reads need no backend, and have their own gate. Operators need them most when there is no leader, and the

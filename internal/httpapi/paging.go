@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/semserver/semserver/semaphore"
@@ -59,12 +60,21 @@ func convertAll[From, To any](rows []From, convert func(From) To) []To {
 // searchPages is how many pages of the largest size one request searches after its first page.
 const searchPages = 10
 
-// search returns a page of a listing and the next cursor. read runs the listing's command with the given options.
+// search returns a page of a listing and the next cursor. rowsOf takes the reply of the listing's command apart.
 //
 // With the parameter "match", most of the command's pages may be empty. search then reads on, so that a browser needs
 // ten requests for 100,000 rows, and not a thousand.
-func search[Row any](r *request, read func(options []string) ([]Row, uint64, error)) ([]Row, uint64, error) {
-	rows, next, err := read(append(r.pageOptions(), r.options("match")...))
+func search[Page, Row any](r *request, rowsOf func(Page) ([]Row, uint64), command string, options ...string) ([]Row, uint64, error) {
+	read := func(paging []string) ([]Row, uint64, error) {
+		reply := r.do(command, slices.Concat(paging, r.options("match"), options)...)
+		if reply.Err != nil {
+			return nil, 0, reply.Err
+		}
+		rows, next := rowsOf(reply.Value.(Page))
+		return rows, next, nil
+	}
+
+	rows, next, err := read(r.pageOptions())
 	if err != nil || !r.query.Has("match") {
 		return rows, next, err
 	}
@@ -74,7 +84,7 @@ func search[Row any](r *request, read func(options []string) ([]Row, uint64, err
 		if next == 0 || len(rows) >= count {
 			break
 		}
-		more, after, err := read(append(largestPageAt(next), r.options("match")...))
+		more, after, err := read(largestPageAt(next))
 		if err != nil {
 			return nil, 0, err
 		}

@@ -55,7 +55,7 @@ func (s *Session) finish(call *command.Call, reply *semaphore.Reply) {
 	}
 
 	reply.Err = withCode(reply.Err)
-	if call.Rows > 0 {
+	if call.Rows > 0 || call.Match != nil {
 		reply.Value = s.filter(reply.Value, call)
 	}
 }
@@ -90,6 +90,10 @@ func (s *Session) filter(page any, call *command.Call) any {
 	case *semaphore.WaiterPage:
 		visible := func(r semaphore.WaiterRow) bool { return matches(r.Holder, r.Label, r.Group) }
 		return &semaphore.WaiterPage{Next: page.Next, Rows: keep(page.Rows, visible)}
+
+	case *semaphore.GroupPage:
+		visible := func(r semaphore.GroupRow) bool { return matches(r.Group) }
+		return &semaphore.GroupPage{Next: page.Next, Rows: keep(page.Rows, visible)}
 	}
 	return page
 }
