@@ -136,7 +136,7 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 	if req.Wait > 0 {
 		inForce := sem.capacity()
 		reply := s.wait(sem, req, arrival, absent)
-		if reply.Err == nil && absent == nil {
+		if reply.Err == nil {
 			wanted := min(inForce, sem.capacityFor(capacityOf(req)))
 			s.reportCapacity(semaphore.ChangeCapacityAwaited, sem, inForce, wanted, req.Holder, req.Label)
 		}

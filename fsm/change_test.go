@@ -58,6 +58,7 @@ func TestEffectsOfAClientsCapacityAreReported(t *testing.T) {
 	reissue.NewToken = true
 	result := mustApply(t, rewind(New()), entryOf(0,
 		with("a", 4), with("low", 2), reissue, with("b", 4), release("low"), with("lowest", 1),
+		semaphore.Cancel{Key: "k", Holder: "lowest"},
 	), nil)
 
 	change := func(kind semaphore.ChangeKind, before, after int64, holder semaphore.Expiry) semaphore.Change {
@@ -73,9 +74,24 @@ func TestEffectsOfAClientsCapacityAreReported(t *testing.T) {
 		change(semaphore.ChangeCapacity, 4, 2, semaphore.Expiry{Holder: "low", Label: "job"}),
 		change(semaphore.ChangeCapacity, 2, 4, semaphore.Expiry{}),
 		change(semaphore.ChangeCapacityAwaited, 4, 1, semaphore.Expiry{Holder: "lowest", Label: "job"}),
+		change(semaphore.ChangeCapacityAwaited, 1, 4, semaphore.Expiry{Holder: "lowest", Label: "job"}),
 	}
 	if !slices.Equal(result.Changes, want) {
 		t.Errorf("got %+v\nwant %+v", result.Changes, want)
+	}
+}
+
+func TestOnlyPeekCountsTheWaitsThatHaveEnded(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, time.Hour, 0),
+		acquire("granted", 1, time.Hour, time.Hour), acquire("canceled", 1, time.Hour, time.Hour),
+		semaphore.Cancel{Key: "k", Holder: "canceled"}, release("a"))
+
+	if got := n.s.Peek(semaphore.Inspect{Key: "k"}).Value.(*semaphore.Info).WaitsEnded; got != 2 {
+		t.Errorf("got %d waits, want 2", got)
+	}
+	if got := n.s.info(n.s.byName.get("k")).WaitsEnded; got != 0 {
+		t.Errorf("a reply has %d waits, although that number differs between nodes", got)
 	}
 }
 

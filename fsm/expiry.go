@@ -217,7 +217,7 @@ func (s *State) endGrant(sem *semState, g *grant) {
 
 // endWait removes a waiter whose WAIT or grace period is over.
 func (s *State) endWait(sem *semState, w *waiter) {
-	s.dequeue(sem, w, w.deadline())
+	s.dismiss(sem, w, w.deadline())
 	if w.generated && w.disconnected() {
 		return // disconnect has ended this wait early, so it does not count as a timeout
 	}

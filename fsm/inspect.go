@@ -30,7 +30,9 @@ func (s *State) Peek(request semaphore.Request) semaphore.Reply {
 	if sem == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	return semaphore.Reply{Value: s.info(sem)}
+	info := s.info(sem)
+	info.WaitsEnded = int64(sem.rec.waitsEnded)
+	return semaphore.Reply{Value: info}
 }
 
 // CursorBefore returns a cursor for semaphore.Holders that skips only the grants of other holders. Like Peek, it changes

@@ -115,7 +115,7 @@ func (s *State) cancelWait(req *CancelWait) semaphore.Reply {
 
 // cancelWaiter removes a waiter and answers it with nil.
 func (s *State) cancelWaiter(sem *semState, w *waiter) {
-	s.dequeue(sem, w, s.now)
+	s.dismiss(sem, w, s.now)
 	s.notify(w, s.noPermit(sem, w.demand(), s.now))
 	s.grantWaiters(sem) // w may have blocked smaller requests behind it
 }

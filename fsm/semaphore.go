@@ -23,6 +23,8 @@ type record struct {
 	scheduler *scheduler
 	// epoch is State.epoch at the time when the record was created or copied.
 	epoch uint32
+	// waitsEnded is semaphore.Info.WaitsEnded. Snapshots omit it, so it differs between nodes, and no reply may have it.
+	waitsEnded uint32
 }
 
 // newRecord returns a record without settings, grants or waiters.

@@ -37,7 +37,7 @@ type Released struct {
 // ChangeKind says what a Change has done.
 type ChangeKind uint8
 
-// The kinds of changes.
+// The kinds of changes. Servers in Redis mode send each other these numbers, so add new ones at the end.
 const (
 	ChangeCreated  ChangeKind = iota // by a Create
 	ChangeResized                    // by a Resize
@@ -50,9 +50,9 @@ const (
 	// it, and none if the grants with the lowest one have ended.
 	ChangeCapacity
 	// ChangeCapacityAwaited means that an Acquire was queued with a lower Capacity than the one in force. Info reports
-	// that capacity as soon as the request is next.
+	// that capacity as soon as the request is next. If it leaves without a grant, the reverse change follows.
 	ChangeCapacityAwaited
-	// ChangeRedisRestored means that Redis has lost data, and that this server has put the semaphore back.
+	// ChangeRedisRestored means that Redis has lost data, and that a server has put the semaphore back.
 	ChangeRedisRestored
 )
 

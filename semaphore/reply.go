@@ -168,6 +168,9 @@ type Info struct {
 	Revision        int64            // identifies the latest change of a setting or a pause; never repeats, and is never 0
 	Settings        Settings
 	Counters        Counters
+
+	// WaitsEnded counts the waits in Counters.WaitTotal. Only Redis mode and fsm.State.Peek set it. It can start again at 0.
+	WaitsEnded int64 `msg:"-"`
 }
 
 // WaitReason says what keeps a request from being granted. Of the rates and budgets, only the one that lasts longest

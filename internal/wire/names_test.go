@@ -94,7 +94,7 @@ func TestSemaphoreHasEveryNumberOfInfoOnce(t *testing.T) {
 	var count int64
 	fill(reflect.ValueOf(&info).Elem(), &count)
 
-	var got []int64
+	got := []int64{info.WaitsEnded} // only the history uses it
 	for _, f := range Fields(NewSemaphore(&info)) {
 		if n, ok := f.Value.(int64); ok {
 			got = append(got, n)

@@ -102,20 +102,30 @@ function Capacity.limit(requested)
   return Sem.capacity
 end
 
--- report tells the server's history that Sem.capacity is about to change, or that a waiter wants it to. holder has the
--- fields member and label, and is nil if the cause is the end of a grant.
-function Capacity.report(kind, capacity, holder)
+-- report tells the servers' histories of a change. holder has the fields member and label, and is nil if the cause is
+-- the end of a grant.
+local function report(kind, before, after, holder)
   Reply.add_change({
     kind = kind,
-    before = {capacity = Sem.capacity},
-    after = {capacity = capacity},
+    before = {capacity = before},
+    after = {capacity = after},
     grant = holder and {member = holder.member, label = holder.label},
   })
 end
 
+-- report_waiter reports a waiter that enters or leaves the queue, if its CAPACITY is below the one in force.
+function Capacity.report_waiter(waiter, is_leaving)
+  local requested = Capacity.of(waiter)
+  local is_lower = not waiter.absent and requested > 0 and requested < Sem.capacity
+  if is_lower and is_leaving then
+    report('capacity_awaited', requested, Sem.capacity, waiter)
+  elseif is_lower then
+    report('capacity_awaited', Sem.capacity, requested, waiter)
+  end
+end
+
 -- prepare sets Sem.capacity to limit, a result of Capacity.limit, just before a grant. It returns false if the call's
--- work limit does not allow the change. If no grant follows, Capacity.settle undoes the change. holder is as for
--- Capacity.report.
+-- work limit does not allow the change. If no grant follows, Capacity.settle undoes the change. holder is as for report.
 function Capacity.prepare(limit, holder)
   if limit == Sem.capacity then
     return true
@@ -124,7 +134,7 @@ function Capacity.prepare(limit, holder)
     Work.fall_behind()
     return false
   end
-  Capacity.report('capacity', limit, holder)
+  report('capacity', Sem.capacity, limit, holder)
   change(limit)
   return true
 end

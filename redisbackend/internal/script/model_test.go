@@ -240,6 +240,7 @@ func (c *modeClient) describe(reply *Reply, withSlots bool) []string {
 			info := *value
 			info.LastToken, info.FencingRows, info.Groups = 0, 0, 0
 			info.MinToken = 0
+			info.WaitsEnded = 0
 			info.Revision = 0
 			info.NextStart = roundUp(info.NextStart)
 			r.Value = []any{info, value.Revision != c.revision}
