@@ -27,8 +27,10 @@ type Config struct {
 	NoRestore bool
 	// Expired is called for each lease that a call of this server finds expired. It must not block.
 	Expired func(semaphore.Expiry)
-	// Changed is called for each change that a call of this server makes. It must not block.
-	Changed func(semaphore.Change)
+	// Applied is called for what the calls of all servers change or find expired, with Redis's time. It must not block.
+	Applied func(at time.Time, expired []semaphore.Expiry, changes []semaphore.Change)
+	// Missed is called whenever Applied may have missed events of other servers. It must not block.
+	Missed func()
 
 	Logger  *slog.Logger // optional
 	Metrics *Metrics     // optional
@@ -54,7 +56,8 @@ func DefaultConfig(target Target) Config {
 		ReconcileEvery: 10 * time.Second,
 		ReconcileGrace: 3 * time.Second,
 		Expired:        func(semaphore.Expiry) {},
-		Changed:        func(semaphore.Change) {},
+		Applied:        func(time.Time, []semaphore.Expiry, []semaphore.Change) {},
+		Missed:         func() {},
 	}
 }
 

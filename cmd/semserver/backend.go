@@ -63,7 +63,8 @@ func (a *app) openRedis(registry prometheus.Registerer, serverConfig *server.Con
 	cfg := a.cfg.redis
 	cfg.Metrics = redisbackend.NewMetrics(registry)
 	cfg.Expired = a.observers.Expired
-	cfg.Changed = a.observers.history.Changed
+	cfg.Applied = a.observers.history.Applied
+	cfg.Missed = a.observers.history.Missed
 
 	engine, err := redisbackend.Open(cfg)
 	if err != nil {
@@ -82,6 +83,7 @@ func (a *app) trouble() httpapi.Trouble {
 	trouble := httpapi.Trouble{OutOfMemory: a.backend.OutOfMemory()}
 	if engine, ok := a.backend.(*redisbackend.Engine); ok {
 		trouble.Restoring = engine.Restoring()
+		trouble.LastLoss = engine.LastLoss()
 	}
 	return trouble
 }

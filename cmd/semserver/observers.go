@@ -13,7 +13,7 @@ import (
 
 // observers are the three parts that record what happens to semaphores. Together they are the session.Observer.
 type observers struct {
-	*eventlog.Log // embedded, because only the log wants to know of revoked grants, backups and restores
+	*eventlog.Log // embedded, because only the log wants to know of this server's expired leases, revoked grants, backups and restores
 
 	exporter *metrics.Exporter
 	history  *history.History
@@ -32,10 +32,4 @@ func newObservers(cfg *config, registry prometheus.Registerer, ready func() erro
 func (o *observers) Replied(client semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
 	o.exporter.Replied(request, reply, waited)
 	o.Log.Replied(client, request, reply, waited)
-}
-
-// Expired receives the expired leases from the backend.
-func (o *observers) Expired(expiry semaphore.Expiry) {
-	o.history.Expired(expiry)
-	o.Log.Expired(expiry)
 }

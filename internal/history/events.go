@@ -9,74 +9,44 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Applied adds the effects of a log entry to the history. Every node of a cluster must call it, so that each knows all
-// events, whichever node the requests came through. It does not block.
+// Applied adds the effects of a log entry or of a call of Redis to the history. The backend must call it for all of them,
+// whichever server the requests came through. It does not block.
 func (h *History) Applied(at time.Time, expired []semaphore.Expiry, changes []semaphore.Change) {
 	for _, expiry := range expired {
-		h.rememberExpiry(at, expiry)
+		// The event of a deletion stands for the leases that it has ended.
+		if !expiry.Deleted && h.remembers(expiry.Key) {
+			h.add(expiry.Key, describeExpiry(at, expiry))
+		}
 	}
-	for i := range changes {
-		h.rememberChange(at, &changes[i])
+	for _, change := range changes {
+		if change.Kind == semaphore.ChangeRestored {
+			h.noteRestore(at)
+		} else if h.remembers(change.Key) {
+			h.add(change.Key, describeChange(at, &change))
+		}
 	}
 }
 
-// Expired adds a lease that this server has found expired, if the history must infer changes. It does not block.
-func (h *History) Expired(expiry semaphore.Expiry) {
-	if h.infers {
-		h.rememberExpiry(time.Now(), expiry)
-	}
-}
-
-// Changed adds a change that this server has made, if the history must infer those of others. It does not block.
-func (h *History) Changed(change semaphore.Change) {
-	if h.infers {
-		h.rememberChange(time.Now(), &change)
-	}
+// Missed records that Applied may have missed events of any semaphore until now. It does not block.
+func (h *History) Missed() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.missedAt = time.Now()
 }
 
 // remembers reports whether the events of a semaphore belong in the history.
 func (h *History) remembers(key string) bool { return h.isOn() && h.exporter.Matches(key) }
 
-func (h *History) rememberExpiry(at time.Time, expiry semaphore.Expiry) {
-	// The event of a deletion stands for the leases that it has ended.
-	if expiry.Deleted || !h.remembers(expiry.Key) {
-		return
-	}
+func describeExpiry(at time.Time, expiry semaphore.Expiry) *wire.Event {
 	e := &wire.Event{TimeMS: at.UnixMilli(), Type: wire.EventExpired}
 	describeGrant(e, expiry)
 	if expiry.Reason != semaphore.LeaseNone {
 		e.LeaseReason = expiry.Reason.String()
 	}
-
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := h.recordOf(expiry.Key)
-	r.add(e)
-	r.reportedExpirations++
+	return e
 }
 
-func (h *History) rememberChange(at time.Time, change *semaphore.Change) {
-	if change.Kind == semaphore.ChangeRestored {
-		h.noteRestore(at)
-		return
-	}
-	if !h.remembers(change.Key) {
-		return
-	}
-	e := describeChange(at, change)
-
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := h.recordOf(change.Key)
-	if h.infers {
-		r.noteOwnChange(at, change)
-	}
-	r.add(e)
-	if change.Kind == semaphore.ChangeDeleted {
-		h.stopSampling(r)
-	}
-}
-
+// describeChange leaves the type empty for a kind that only a later release knows.
 func describeChange(at time.Time, change *semaphore.Change) *wire.Event {
 	e := &wire.Event{TimeMS: at.UnixMilli(), User: shorten(change.User)}
 	if change.HasGroup {
@@ -134,8 +104,21 @@ func shorten(text string) string {
 	return strings.ToValidUTF8(start, "") + ellipsis // the cut may have split a character
 }
 
-// add appends an event, which must not be modified afterwards. If there are too many of its type, it drops the oldest.
-func (r *record) add(e *wire.Event) {
+// add adds an event, which must not be modified afterwards. If there are too many of its type, it drops the oldest.
+func (h *History) add(key string, e *wire.Event) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r := h.recordOf(key)
+	if e.Type == "" {
+		r.missedAt = time.Now()
+		return
+	}
+	if e.Type == wire.EventDeleted {
+		h.stopSampling(r)
+	}
+	r.eventAt = time.Now()
+	r.isUnexplained = false
+
 	sameType := func(other *wire.Event) bool { return other.Type == e.Type }
 	count := 0
 	for _, other := range r.events {
@@ -148,10 +131,16 @@ func (r *record) add(e *wire.Event) {
 		if r.omitted == nil {
 			r.omitted = map[string]int64{}
 		}
-		r.omitted[e.Type] += max(1, r.events[oldest].Count)
+		r.omitted[e.Type]++
 		r.events = slices.Delete(r.events, oldest, oldest+1)
 	}
-	r.events = append(r.events, e)
+
+	// The event of another server can arrive after a later one. A log has the right order, whatever its leaders' clocks say.
+	place := len(r.events)
+	for h.cfg.RedisMode && place > 0 && r.events[place-1].TimeMS > e.TimeMS {
+		place--
+	}
+	r.events = slices.Insert(r.events, place, e)
 }
 
 // noteRestore records that a backup has replaced all semaphores.

@@ -30,9 +30,8 @@ const (
 type Config struct {
 	// Interval is the time between two samples; 0 switches the history off.
 	Interval time.Duration
-	// InferChanges must be set unless the backend calls History.Applied. The history then uses only what this server
-	// sees: its samples, History.Changed and History.Expired.
-	InferChanges bool
+	// RedisMode says that the samples are calls of Redis, and that events can be late or lost.
+	RedisMode bool
 }
 
 // Validate returns an error if a setting is invalid. The error names the setting by its flag.
@@ -45,22 +44,21 @@ func (c Config) Validate() error {
 
 // History has the recent samples and events of semaphores. It is safe for concurrent use.
 type History struct {
-	exporter   *metrics.Exporter // selects the semaphores
-	interval   time.Duration
-	since      time.Time
-	maxRecords int
-	// infers is set if the backend does not report its changes, so that they must be inferred from the samples.
-	infers bool
+	cfg      Config
+	exporter *metrics.Exporter // selects the semaphores
+	since    time.Time
 
 	// mu is taken while a log entry is applied, so nothing slow may happen under it.
 	mu sync.Mutex
-	// Invariant: there are at most maxRecords, of which at most exporter.Limit() are sampled.
+	// Invariant: there are at most exporter.Limit() + spareRecords, of which at most exporter.Limit() are sampled.
 	records map[string]*record
 	// unsampled has the records of semaphores that are not selected, because they are new, deleted or beyond the limit.
 	// When records is full, the least recently changed of them is evicted.
 	unsampled list.List
 	// restoredAt is the time of the latest restore, or zero. That event concerns all semaphores, so it is stored once.
 	restoredAt time.Time
+	// missedAt is the latest time until which events may be missing, or zero.
+	missedAt time.Time
 }
 
 // record is the history of one semaphore.
@@ -75,13 +73,9 @@ type record struct {
 	info   *semaphore.Info
 	readAt time.Time
 
-	// reportedExpirations counts the expirations that have an event, but are not yet in the counter of info.
-	reportedExpirations int64
-
-	// These fields are for inferred changes (infer.go). Invariant: explained is nil while info is.
-	explained         *explained
-	changedAt         time.Time // of the latest change by an operator through this server
-	capacityChangedAt time.Time // likewise by a client
+	eventAt       time.Time // when the latest event has arrived
+	isUnexplained bool      // info shows a change, and no event has arrived since the sample before it
+	missedAt      time.Time // as in History, but only for this semaphore
 }
 
 // New returns an empty history of the semaphores that exporter selects. The configuration must pass [Config.Validate].
@@ -89,12 +83,10 @@ type record struct {
 // The caller must pass [History.Sampling] to the exporter's ReadBackend.
 func New(cfg Config, exporter *metrics.Exporter) *History {
 	return &History{
-		exporter:   exporter,
-		interval:   cfg.Interval,
-		since:      time.Now(),
-		maxRecords: exporter.Limit() + spareRecords,
-		infers:     cfg.InferChanges,
-		records:    map[string]*record{},
+		cfg:      cfg,
+		exporter: exporter,
+		since:    time.Now(),
+		records:  map[string]*record{},
 	}
 }
 
@@ -107,7 +99,7 @@ func (h *History) recordOf(key string) *record {
 		return r
 	}
 
-	if len(h.records) == h.maxRecords {
+	if len(h.records) == h.exporter.Limit()+spareRecords {
 		// By the invariant of records, at least spareRecords of them are unsampled.
 		evicted := h.unsampled.Remove(h.unsampled.Front()).(*record)
 		delete(h.records, evicted.key)
@@ -121,42 +113,48 @@ func (h *History) recordOf(key string) *record {
 // stopSampling records that a semaphore is deleted or no longer selected. The caller must hold h.mu.
 func (h *History) stopSampling(r *record) {
 	r.info = nil
-	r.explained = nil
 	if r.unsampled == nil {
 		r.unsampled = h.unsampled.PushBack(r)
 	}
 }
 
-// copyOf returns the samples and the events of a semaphore, the numbers of dropped events, and whether it is being sampled.
-func (h *History) copyOf(key string) (points []point, events []*wire.Event, omitted map[string]int64, sampled bool) {
+// copyOf returns a copy of a semaphore's record, with what concerns all semaphores, and whether it is being sampled.
+func (h *History) copyOf(key string) (copied record, sampled bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	copied.missedAt = h.missedAt
 	r := h.records[key]
 	if r == nil {
-		return nil, nil, nil, false
+		return copied, false
 	}
 
-	events = slices.Clone(r.events)
+	copied.points = slices.Clone(r.points)
+	copied.events = slices.Clone(r.events)
+	copied.omitted = maps.Clone(r.omitted)
+	if r.missedAt.After(h.missedAt) {
+		copied.missedAt = r.missedAt
+	}
 	if !h.restoredAt.IsZero() {
 		restored := &wire.Event{TimeMS: h.restoredAt.UnixMilli(), Type: wire.EventRestored}
-		place := sort.Search(len(events), func(i int) bool { return events[i].TimeMS > restored.TimeMS })
-		events = slices.Insert(events, place, restored)
+		place := sort.Search(len(r.events), func(i int) bool { return r.events[i].TimeMS > restored.TimeMS })
+		copied.events = slices.Insert(copied.events, place, restored)
 	}
-	return slices.Clone(r.points), events, maps.Clone(r.omitted), r.unsampled == nil
+	return copied, r.unsampled == nil
 }
 
 // Of returns what this server remembers of a semaphore. It does not use the backend.
 func (h *History) Of(key string) wire.History {
-	points, events, omitted, sampled := h.copyOf(key)
+	r, sampled := h.copyOf(key)
 	result := wire.History{
-		IntervalMS: h.interval.Milliseconds(),
+		IntervalMS: h.cfg.Interval.Milliseconds(),
 		SinceMS:    h.since.UnixMilli(),
 		NowMS:      time.Now().UnixMilli(),
-		Samples:    make([]wire.Sample, len(points)),
-		Events:     make([]wire.Event, len(events)),
-		AllEvents:  !h.infers,
+		Samples:    make([]wire.Sample, len(r.points)),
+		Events:     make([]wire.Event, len(r.events)),
+		AllEvents:  r.missedAt.IsZero(),
+		MissedMS:   max(0, r.missedAt.UnixMilli()),
 
-		OmittedEvents: omitted,
+		OmittedEvents: r.omitted,
 	}
 
 	switch {
@@ -172,7 +170,7 @@ func (h *History) Of(key string) wire.History {
 		result.Recording = wire.RecordingNotFound
 	}
 
-	for i, p := range points {
+	for i, p := range r.points {
 		result.Samples[i] = wire.Sample{TimeMS: p.timeMS, Capacity: p.capacity, InUse: p.inUse, Waiters: int64(p.waiters)}
 		if p.grantsPerSecond != noRates {
 			result.Samples[i].GrantsPerSecond = new(p.grantsPerSecond)
@@ -180,10 +178,10 @@ func (h *History) Of(key string) wire.History {
 			result.Samples[i].WaitMS = new(p.waitMS)
 		}
 	}
-	for i, e := range events {
+	for i, e := range r.events {
 		result.Events[i] = *e
 	}
 	return result
 }
 
-func (h *History) isOn() bool { return h.interval > 0 && h.exporter.Limit() > 0 }
+func (h *History) isOn() bool { return h.cfg.Interval > 0 && h.exporter.Limit() > 0 }

@@ -168,86 +168,57 @@ func TestFloodOfEventsHidesNoOthers(t *testing.T) {
 	})
 }
 
-func TestEventsAreInferredFromSamples(t *testing.T) {
-	run(t, Config{Interval: testInterval, InferChanges: true}, metrics.DefaultConfig(), func(f *fixture) {
-		f.create("s")
-		time.Sleep(testInterval)
-
-		// Of three expirations, this server finds one.
-		for _, holder := range []string{"a", "b", "c"} {
-			f.do(semaphore.Acquire{Key: "s", Holder: holder, Permits: 1, Lease: time.Second})
+func TestAverageWaitCountsTheWaitersThatGiveUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, Config{Interval: testInterval}, metrics.DefaultConfig())
+		for _, info := range []semaphore.Info{
+			{},
+			{WaitsEnded: 6, Counters: semaphore.Counters{GrantsWaited: 1, WaitTotal: 36 * time.Second}},
+			{WaitsEnded: 6, Counters: semaphore.Counters{GrantsWaited: 3, WaitTotal: 40 * time.Second}}, // by the first release
+			{WaitsEnded: 0, Counters: semaphore.Counters{GrantsWaited: 4, WaitTotal: 50 * time.Second}}, // from a snapshot
+		} {
+			f.addSample("s", &info, time.Now())
+			time.Sleep(testInterval)
 		}
-		f.Expired(semaphore.Expiry{Key: "s", Holder: "a"})
-		f.do(semaphore.Resize{Key: "s", Capacity: semaphore.SomeInt(5), Settings: semaphore.Settings{MaxHold: semaphore.Some(time.Second)}})
-		f.do(semaphore.Pause{Key: "s", Duration: time.Minute})
-		time.Sleep(2 * testInterval)
-
-		f.do(semaphore.Pause{Key: "s"})
-		f.Changed(semaphore.Change{Kind: semaphore.ChangeReleased, Key: "s", User: "ann", Grant: semaphore.Expiry{Holder: "d", Token: 7, Label: "job"}})
-		time.Sleep(testInterval)
-		f.do(semaphore.Delete{Key: "s"})
-		time.Sleep(2 * testInterval)
-
-		f.wantJSON(f.Of("s").Events,
-			"15 map[holder:a type:expired]",
-			"20 map[count:2 inferred:true type:expired]",
-			"20 map[changes:[map[from:3 setting:capacity to:5] map[from:-1 setting:max_hold_ms to:1000]] inferred:true type:resized]",
-			"20 map[inferred:true paused_ms:54990 type:paused]",
-			"35 map[holder:d label:job token:7 type:released user:ann]",
-			"40 map[inferred:true paused_ms:0 type:paused]",
-			"50 map[inferred:true type:deleted]")
+		if s := f.Of("s").Samples; *s[1].WaitMS != 6000 || *s[2].WaitMS != 2000 || s[3].WaitMS != nil {
+			t.Errorf("got the waits %v, %v and %v, want 6000, 2000 and none", *s[1].WaitMS, *s[2].WaitMS, s[3].WaitMS)
+		}
 	})
 }
 
-func capacity(n int64) semaphore.Setup { return semaphore.Setup{Capacity: semaphore.SomeInt(n)} }
-
-func TestOwnChangesHaveTheirTimeAndAreNotInferredAgain(t *testing.T) {
-	run(t, Config{Interval: testInterval, InferChanges: true}, metrics.DefaultConfig(), func(f *fixture) {
-		f.create("s")
-		time.Sleep(testInterval)
-
-		// Another server has set the capacity 4 just before.
-		f.do(semaphore.Resize{Key: "s", Capacity: semaphore.SomeInt(5)})
-		f.Changed(semaphore.Change{Kind: semaphore.ChangeResized, Key: "s", Before: capacity(4), After: capacity(5)})
-		time.Sleep(time.Second)
-		f.do(semaphore.Pause{Key: "s", Duration: time.Hour})
-		f.Changed(semaphore.Change{Kind: semaphore.ChangePaused, Key: "s", Paused: time.Hour})
-		time.Sleep(testInterval)
-		f.do(semaphore.Pause{Key: "s"})
-		f.Changed(semaphore.Change{Kind: semaphore.ChangePaused, Key: "s"})
-		time.Sleep(testInterval)
-		f.do(semaphore.Delete{Key: "s"})
-		f.Changed(semaphore.Change{Kind: semaphore.ChangeDeleted, Key: "s"})
-		time.Sleep(2 * testInterval)
-
-		f.wantJSON(f.Of("s").Events,
-			"15 map[changes:[map[from:3 setting:capacity to:4]] inferred:true type:resized]",
-			"15 map[changes:[map[from:4 setting:capacity to:5]] type:resized]",
-			"16 map[paused_ms:3.6e+06 type:paused]",
-			"26 map[paused_ms:0 type:paused]",
-			"36 map[type:deleted]")
+func TestLateEventOfAnotherServerGetsItsPlace(t *testing.T) {
+	run(t, Config{Interval: testInterval, RedisMode: true}, metrics.DefaultConfig(), func(f *fixture) {
+		f.Applied(time.Now(), nil, []semaphore.Change{{Kind: semaphore.ChangePaused, Key: "s"}})
+		f.Applied(time.Now().Add(-time.Second), nil, []semaphore.Change{{Kind: semaphore.ChangePaused, Key: "s", Paused: time.Second}})
+		f.wantJSON(f.Of("s").Events, "4 map[paused_ms:1000 type:paused]", "5 map[paused_ms:0 type:paused]")
 	})
 }
 
-func TestSampleThatPredatesAnOwnChangeDoesNotUndoIt(t *testing.T) {
-	for _, kind := range []semaphore.ChangeKind{semaphore.ChangeResized, semaphore.ChangeCapacity} {
-		synctest.Test(t, func(t *testing.T) {
-			f := newFixture(t, Config{Interval: testInterval, InferChanges: true}, metrics.DefaultConfig())
-			sample := func(capacity int64, readAt time.Time) {
-				f.addSample("s", &semaphore.Info{Usage: semaphore.Usage{Capacity: capacity}}, readAt)
-			}
-			sample(3, time.Now())
+func TestHistorySaysWhenEventsMayBeMissing(t *testing.T) {
+	resize := semaphore.Resize{Key: "s", Capacity: semaphore.SomeInt(5)}
+	for name, test := range map[string]struct {
+		act          func(f *fixture)
+		isIncomplete bool
+	}{
+		"lost message":             {func(f *fixture) { f.Missed() }, true},
+		"event of a later release": {func(f *fixture) { f.Applied(time.Now(), nil, []semaphore.Change{{Kind: 200, Key: "s"}}) }, true},
+		"silent resize":            {func(f *fixture) { f.do(resize) }, true},
+		"silent pause":             {func(f *fixture) { f.do(semaphore.Pause{Key: "s", Duration: time.Hour}) }, true},
+		"silent expiry":            {func(f *fixture) { f.do(semaphore.Acquire{Key: "s", Holder: "a", Permits: 1, Lease: time.Second}) }, true},
+		"grant":                    {func(f *fixture) { f.do(semaphore.Acquire{Key: "s", Holder: "a", Permits: 1, Lease: time.Hour}) }, false},
+		"event after its sample": {func(f *fixture) {
+			f.do(resize)
 			time.Sleep(testInterval)
-
-			slowRead := time.Now()
-			time.Sleep(time.Second)
-			f.Changed(semaphore.Change{Kind: kind, Key: "s", Before: capacity(3), After: capacity(1)})
-			sample(3, slowRead)
+			f.Applied(time.Now(), nil, []semaphore.Change{{Kind: semaphore.ChangeResized, Key: "s"}})
+		}, false},
+	} {
+		run(t, Config{Interval: testInterval, RedisMode: true}, metrics.DefaultConfig(), func(f *fixture) {
+			f.create("s")
 			time.Sleep(testInterval)
-			sample(1, time.Now())
-
-			if events := f.Of("s").Events; len(events) != 1 {
-				t.Errorf("kind %d: got %+v, want only the change", kind, events)
+			test.act(f)
+			time.Sleep(3 * testInterval)
+			if got := f.Of("s"); (got.MissedMS > 0) != test.isIncomplete || got.AllEvents == test.isIncomplete {
+				t.Errorf("%s: got missed_ms %d and all_events %v", name, got.MissedMS, got.AllEvents)
 			}
 		})
 	}
@@ -267,7 +238,7 @@ func (r *countingReader) Do(requests []semaphore.Request) []semaphore.Reply {
 
 func TestIdleRedisGetsOneCallPerSelectedSemaphore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, Config{Interval: testInterval, InferChanges: true}, metrics.Config{Limit: 5})
+		f := newFixture(t, Config{Interval: testInterval, RedisMode: true}, metrics.Config{Limit: 5})
 		for i := range 50 {
 			f.create(fmt.Sprint(i))
 		}

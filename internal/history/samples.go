@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/metrics"
-	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -33,7 +32,7 @@ func (h *History) Sampling(reader metrics.Reader) *metrics.Sampling {
 	return &metrics.Sampling{
 		Reader: reader,
 		// In Redis mode, every Inspect is a call of the user's Redis, and nobody may ever look at the result.
-		InspectSkipped: !h.infers,
+		InspectSkipped: !h.cfg.RedisMode,
 		Next:           h.nextSlot,
 		Sampled:        h.addSample,
 		Removed:        h.deselect,
@@ -41,18 +40,12 @@ func (h *History) Sampling(reader metrics.Reader) *metrics.Sampling {
 }
 
 // deselect records that a semaphore has left the selection.
-func (h *History) deselect(key string, deleted bool) {
+func (h *History) deselect(key string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-
-	r := h.records[key]
-	if r == nil {
-		return
+	if r := h.records[key]; r != nil {
+		h.stopSampling(r)
 	}
-	if deleted && r.explained != nil {
-		r.add(&wire.Event{TimeMS: time.Now().UnixMilli(), Type: wire.EventDeleted, Inferred: true})
-	}
-	h.stopSampling(r)
 }
 
 // nextSlot returns a channel that receives when the next slot has begun.
@@ -60,13 +53,13 @@ func (h *History) nextSlot() <-chan time.Time {
 	// The margin keeps a wall clock that is being slowed down from putting two samples into one slot.
 	const margin = 10 * time.Millisecond
 	slot := time.UnixMilli(h.slotOf(time.Now()))
-	return time.After(time.Until(slot.Add(h.interval + margin)))
+	return time.After(time.Until(slot.Add(h.cfg.Interval + margin)))
 }
 
 // slotOf returns the Unix time in milliseconds that a sample gets if it is read at the time t. It is a multiple of the
 // interval, so a chart stays the same when a load balancer switches to another server.
 func (h *History) slotOf(t time.Time) int64 {
-	return t.UnixMilli() - t.UnixMilli()%h.interval.Milliseconds()
+	return t.UnixMilli() - t.UnixMilli()%h.cfg.Interval.Milliseconds()
 }
 
 // addSample records the state of a selected semaphore.
@@ -88,18 +81,27 @@ func (h *History) addSample(key string, info *semaphore.Info, readAt time.Time) 
 		grantsPerSecond: noRates,
 	}
 	if h.continues(r, p) {
-		p.setRates(r.info.Counters, info.Counters, readAt.Sub(r.readAt))
+		p.setRates(r.info, info, readAt.Sub(r.readAt))
 	}
 	r.addPoint(p)
 
-	if r.info == nil {
-		r.reportedExpirations = 0
+	// The messages cannot reveal a server that is never heard. An event gets one interval to arrive.
+	if r.isUnexplained {
+		r.missedAt = r.readAt
 	}
-	if h.infers {
-		r.inferEvents(info, readAt)
-	}
+	r.isUnexplained = h.cfg.RedisMode && r.info != nil && r.eventAt.Before(r.readAt) && needsEvent(r.info, info)
 	r.info = info
 	r.readAt = readAt
+}
+
+// needsEvent reports whether two samples differ in a way that only an event explains.
+func needsEvent(before, after *semaphore.Info) bool {
+	// While requests wait, a sample has the CAPACITY of the next one, which is not in force yet.
+	isInForce := after.CapacitySource == semaphore.CapacityFromOperator || before.Waiters+after.Waiters == 0
+	if isInForce && before.Capacity != after.Capacity {
+		return true
+	}
+	return before.Settings != after.Settings || before.Paused < after.Paused || before.Counters.Expirations < after.Counters.Expirations
 }
 
 // continues reports whether p directly follows the previous sample of r. Across a gap or a restore, the difference between
@@ -108,14 +110,17 @@ func (h *History) continues(r *record, p point) bool {
 	if r.info == nil || !r.readAt.After(h.restoredAt) {
 		return false
 	}
-	return p.timeMS == h.slotOf(r.readAt)+h.interval.Milliseconds()
+	return p.timeMS == h.slotOf(r.readAt)+h.cfg.Interval.Milliseconds()
 }
 
 // setRates computes the rates from the counters of two samples.
-func (p *point) setRates(before, after semaphore.Counters, elapsed time.Duration) {
+func (p *point) setRates(previous, current *semaphore.Info, elapsed time.Duration) {
+	before, after := previous.Counters, current.Counters
+
 	// These counters start again if the semaphore is created again, or restored from a backup.
 	restarted := after.Releases < before.Releases || after.WaitTotal < before.WaitTotal || after.WaitTimeouts < before.WaitTimeouts
-	if restarted {
+	waits := current.WaitsEnded - previous.WaitsEnded
+	if restarted || waits < 0 {
 		return
 	}
 
@@ -127,7 +132,8 @@ func (p *point) setRates(before, after semaphore.Counters, elapsed time.Duration
 	cost := max(0, after.CostTotal-before.CostTotal)
 	p.costPerSecond = float32(float64(cost) / elapsed.Seconds())
 
-	requests := grants + after.WaitTimeouts - before.WaitTimeouts
+	// WaitTotal also has the waits that were canceled or rejected. Servers of the first release do not count their waits.
+	requests := max(after.GrantsImmediate-before.GrantsImmediate+waits, grants+after.WaitTimeouts-before.WaitTimeouts)
 	if requests > 0 {
 		waited := after.WaitTotal - before.WaitTotal
 		p.waitMS = float32(waited.Seconds() * 1000 / float64(requests))

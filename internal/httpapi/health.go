@@ -1,6 +1,9 @@
 package httpapi
 
-import "github.com/semserver/semserver/internal/wire"
+import (
+	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/wire"
+)
 
 type nodeList struct {
 	Quorum bool        `json:"quorum"`
@@ -26,10 +29,11 @@ type health struct {
 	*clusterHealth // nil in Redis mode
 }
 
-// Trouble is what can keep a server from granting permits although it is ready.
+// Trouble is what can keep a server from granting permits although it is ready, or has done so.
 type Trouble struct {
-	OutOfMemory bool `json:"out_of_memory,omitempty"`
-	Restoring   bool `json:"restoring,omitempty"` // Redis may have lost data, which the servers are putting back
+	OutOfMemory bool       `json:"out_of_memory,omitempty"`
+	Restoring   bool       `json:"restoring,omitempty"` // Redis may have lost data, which the servers are putting back
+	LastLoss    *wire.Loss `json:"last_loss,omitempty"`
 }
 
 type clusterHealth struct {
@@ -38,13 +42,16 @@ type clusterHealth struct {
 	ReachableVoters int  `json:"reachable_voters"`
 }
 
-func (s *Server) getHealth(*request) response {
+func (s *Server) getHealth(r *request) response {
 	result := health{Ready: true}
 	if err := s.checkReady(); err != nil {
 		result = health{Reason: err.Error()}
 	}
 	if s.cfg.Trouble != nil {
 		result.Trouble = s.cfg.Trouble()
+	}
+	if result.LastLoss != nil && !r.runner.User().CanAccessAllKeys(acl.Read) {
+		result.LastLoss = &wire.Loss{TimeMS: result.LastLoss.TimeMS} // the counts are about other users' semaphores too
 	}
 
 	nodes, err := s.attached.Load().cluster.ListNodes()

@@ -11,6 +11,7 @@ type identity struct {
 	Mode        string   `json:"mode"`
 	Anonymous   bool     `json:"anonymous"` // the request had no credentials
 	Permissions []string `json:"permissions"`
+	SomeGroups  bool     `json:"some_groups,omitempty"`
 	GrafanaURL  string   `json:"grafana_url,omitempty"`
 	MaxLeaseMS  int64    `json:"max_lease_ms"`
 	ClientPort
@@ -26,6 +27,7 @@ func (s *Server) whoAmI(r *request) response {
 		Mode:        mode,
 		Anonymous:   !hasCredentials(r.Request),
 		Permissions: r.permissions(r.query.Get("semaphore")),
+		SomeGroups:  r.runner.User().HasGroupRules(),
 		GrafanaURL:  s.cfg.GrafanaURL,
 		MaxLeaseMS:  s.cfg.MaxLease.Milliseconds(),
 		ClientPort:  s.attached.Load().clientPort,

@@ -26,6 +26,7 @@ paths:
                   mode: {type: string, description: "cluster or redis."}
                   anonymous: {type: boolean, description: "The request had no credentials."}
                   permissions: {type: array, items: {type: string}, description: "Allowed SEM commands, such as sem.release, sem.delete|force and sem.node|list."}
+                  some_groups: {type: boolean, description: "True if the user may name only some groups. Otherwise absent."}
                   grafana_url: {type: string, description: "The server's --grafana-url, if it has one. Add the query parameter var-semaphore to select a semaphore."}
                   max_lease_ms: {type: integer, format: int64, description: "The server's --max-lease."}
                   client_address: {type: string, description: "Where this server listens for the Redis protocol: host:port, or the path of a Unix socket. The host can be 0.0.0.0 or [::]."}
@@ -49,6 +50,17 @@ paths:
                   reason: {type: string, description: "Why it is not ready, for people. Absent if it is."}
                   out_of_memory: {type: boolean, description: "True if Redis has reached its maxmemory, or the state is within 8 KiB of --max-memory. New acquires can then fail with OOM, although the server is ready. Otherwise absent."}
                   restoring: {type: boolean, description: "True while requests wait because Redis may have lost data, which the servers are restoring. Otherwise absent."}
+                  last_loss:
+                    type: object
+                    required: [time_ms]
+                    description: >-
+                      The latest loss of data in Redis that this server has helped to restore. Absent if there was none.
+                      A count is absent if it is 0, or if the user may not read all semaphores.
+                    properties:
+                      time_ms: {type: integer, format: int64, description: "When the server noticed it, as Unix time."}
+                      semaphores: {type: integer, description: "In the copy from which it has restored. That lacks most idle semaphores that clients have created."}
+                      holders: {type: integer, description: "Of those semaphores."}
+                      unrestored: {type: integer, description: "Grants that this server could not put back."}
                   quorum: {type: boolean, description: "As in /v1/nodes. This and the next fields are absent in Redis mode."}
                   voters: {type: integer}
                   reachable_voters: {type: integer}
@@ -426,6 +438,7 @@ paths:
           in: query
           description: Lists only the group with this name. The list is empty if it is not in use and has no settings of its own.
           schema: {type: string}
+        - $ref: "#/components/parameters/rowMatch"
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/count"
         - $ref: "#/components/parameters/cached"
@@ -753,12 +766,14 @@ components:
         omitted_events:
           type: object
           additionalProperties: {type: integer, format: int64}
-          description: For each type, how many older events were dropped. An event with a count stands for that many. Absent if none was.
-        all_events:
-          type: boolean
+          description: For each type, how many older events were dropped. Absent if none was.
+        all_events: {type: boolean, description: "False if there is a missed_ms."}
+        missed_ms:
+          type: integer
+          format: int64
           description: >-
-            False in Redis mode. A server then knows the changes that were made through it. It infers the settings, pauses
-            and deletions of other servers from its samples, and only counts the expirations that they have found.
+            In Redis mode, the servers send each other their events, and those messages can be lost. This is the Unix time
+            up to which events may be missing. Absent if the server has seen no sign of that.
     Sample:
       type: object
       required: [time_ms, capacity, in_use, waiters, grants_per_second, cost_per_second, wait_ms]
@@ -775,14 +790,13 @@ components:
       required: [time_ms, type]
       description: Fields that do not apply are absent. A text of more than 128 bytes is cut, and ends in "…".
       properties:
-        time_ms: {type: integer, format: int64, description: "Unix time."}
+        time_ms: {type: integer, format: int64, description: "Unix time, on the clock of the leader or of Redis."}
         type:
           type: string
           description: >-
             expired, released (by force), created, resized, client_capacity (the effect of an acquire's capacity),
             group_changed, paused (also for a resume), deleted, restored (from a backup; only the latest), or
             redis_restored (after Redis has lost data).
-        inferred: {type: boolean, description: "In Redis mode, a sample has revealed the event at time_ms. It has happened earlier."}
         user: {type: string, description: "Who sent the command."}
         group: {type: string, description: "The holder's group, or the group that was changed or paused, which can be the empty one. Events about a group need the permission for SEM.GROUPS."}
         holder: {type: string, description: "This and the next four fields describe the grant that has ended, or the client whose capacity applies. They need the permission for SEM.HOLDERS, or with waiting for SEM.WAITERS."}
@@ -791,8 +805,7 @@ components:
         permits: {type: integer, format: int64}
         held_ms: {type: integer, format: int64, description: "Absent if it is unknown, as for a raw client."}
         lease_reason: {type: string, description: "With expired: max_hold if the grant had reached the maximum hold."}
-        waiting: {type: boolean, description: "With client_capacity: the request was queued, and its lower capacity applies once it is next."}
-        count: {type: integer, format: int64, description: "In Redis mode, the expirations that other servers have found since the previous sample."}
+        waiting: {type: boolean, description: "With client_capacity: the request was queued, and its lower capacity applies once it is next. If the capacity in changes rises instead, the request has left the queue without a grant."}
         paused_ms: {type: integer, format: int64, description: "The length of the pause. 0 means that it was ended."}
         changes:
           type: array

@@ -86,7 +86,7 @@ type Sampling struct {
 	// Sampled receives the state of a selected semaphore.
 	Sampled func(key string, info *semaphore.Info, readAt time.Time)
 	// Removed is called when a semaphore leaves the selection, because it was deleted or else replaced by a busier one.
-	Removed func(key string, deleted bool)
+	Removed func(key string)
 }
 
 // ReadBackend reads the backend whenever a scrape waits, with a pause after each read. It also takes samples, unless
@@ -160,7 +160,7 @@ func (e *Exporter) observe(backend Reader, inspectSkipped bool) Snapshot {
 		s := e.selection.find(keys[i])
 		switch {
 		case errors.Is(reply.Err, semaphore.ErrNoSemaphore):
-			e.selection.remove(s, true)
+			e.selection.remove(s)
 		case reply.Err != nil:
 			result.complete = false
 		default:

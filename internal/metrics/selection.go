@@ -52,7 +52,7 @@ type selection struct {
 	patterns []*glob.Glob // if empty, every key matches
 	limit    int          // the maximum length of list
 
-	onRemove func(key string, deleted bool) // Sampling.Removed, or nil
+	onRemove func(key string) // Sampling.Removed, or nil
 
 	// Invariant: list and byKey have the same elements.
 	list  []*series // in the order of discovery
@@ -168,7 +168,7 @@ func (s *selection) replaceIdle(backend Reader, skipped []string, now time.Time)
 
 	busy := s.findBusy(backend, skipped, used)
 	for i := range min(room, len(busy)) {
-		s.remove(idle[i], false)
+		s.remove(idle[i])
 		s.replaced.used++
 
 		added := s.add(busy[i].Name)
@@ -243,10 +243,10 @@ func (s *selection) add(key string) *series {
 	return added
 }
 
-func (s *selection) remove(removed *series, deleted bool) {
+func (s *selection) remove(removed *series) {
 	s.list = slices.DeleteFunc(s.list, func(other *series) bool { return other == removed })
 	s.byKey.Delete(removed.key)
 	if s.onRemove != nil {
-		s.onRemove(removed.key, deleted)
+		s.onRemove(removed.key)
 	}
 }

@@ -15,6 +15,7 @@ type History struct {
 	Samples    []Sample `json:"samples"` // never nil, which JSON would show as null
 	Events     []Event  `json:"events"`  // never nil either
 	AllEvents  bool     `json:"all_events"`
+	MissedMS   int64    `json:"missed_ms,omitempty"`
 
 	OmittedEvents map[string]int64 `json:"omitted_events,omitempty"` // by type
 }
@@ -27,6 +28,14 @@ const (
 	RecordingLimit    = "limit"
 	RecordingNotFound = "not_found"
 )
+
+// Loss describes the latest time that Redis has lost data.
+type Loss struct {
+	TimeMS     int64 `json:"time_ms"`
+	Semaphores int   `json:"semaphores,omitempty"`
+	Holders    int   `json:"holders,omitempty"`
+	Unrestored int   `json:"unrestored,omitempty"`
+}
 
 // Sample is the state of a semaphore at one time.
 type Sample struct {
@@ -41,15 +50,13 @@ type Sample struct {
 
 // Event is something that has happened to a semaphore.
 type Event struct {
-	TimeMS   int64   `json:"time_ms"`
-	Type     string  `json:"type"`
-	Inferred bool    `json:"inferred,omitempty"`
-	Waiting  bool    `json:"waiting,omitempty"`
-	User     string  `json:"user,omitempty"`
-	Group    *string `json:"group,omitempty"`
+	TimeMS  int64   `json:"time_ms"`
+	Type    string  `json:"type"`
+	Waiting bool    `json:"waiting,omitempty"`
+	User    string  `json:"user,omitempty"`
+	Group   *string `json:"group,omitempty"`
 	EventHolder
 	LeaseReason string          `json:"lease_reason,omitempty"`
-	Count       int64           `json:"count,omitempty"`
 	PausedMS    *int64          `json:"paused_ms,omitempty"`
 	Changes     []SettingChange `json:"changes,omitempty"`
 }

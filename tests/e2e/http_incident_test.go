@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
@@ -140,19 +141,26 @@ func TestHTTPRedisModeRecordsEachOwnChangeWithoutSamples(t *testing.T) {
 			`.*"paused","user":"default","paused_ms":600000.*"paused","user":"default","paused_ms":0.*"deleted","user":"default"`)
 }
 
-func TestHTTPRedisModeInfersWhatAnotherServerHasDone(t *testing.T) {
+func TestHTTPRedisModeShowsWhatAnotherServerHasDone(t *testing.T) {
 	t.Parallel()
 	redis := redisd.Run(t)
-	c := newAPIClient(t, testserver.StartRedisMode(t, redis.URL(), "--history-interval", "1s"))
+	// Without samples and walks, this server cannot be the one that finds the expired lease.
+	n := testserver.StartRedisMode(t, redis.URL(), "--history-interval", "1h", "--reconcile-every", "1h")
+	c := newAPIClient(t, n)
 	other := testserver.StartRedisMode(t, redis.URL()).Dial()
 	other.MustDo("SEM.CREATE", "s", 2)
-	c.await("/semaphores/s/history", `"recording":"on"`)
-
 	other.MustDo("SEM.RESIZE", "s", 3)
-	other.Acquire("s", "LEASE", 1)
-	c.await("/semaphores/s/history", `"resized","inferred":true,"changes":\[\{"setting":"capacity","from":2,"to":3`)
-	c.await("/semaphores/s/history", `"expired"`)
-	c.want("GET /semaphores/s/history", 200, `"all_events":false`)
+	c.await("/semaphores/s/history", `"resized","user":"default","changes":\[\{"setting":"capacity","from":2,"to":3`)
+	other.Acquire("s", "HOLDER", "crashed", "LEASE", 1)
+	other.AwaitInfo("s", "expirations", 1)
+	c.await("/semaphores/s/history", `"expired","holder":"crashed"`)
+	metrics, err := n.Get("/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(n.Log(), "lease expired") || !strings.Contains(metrics, "semserver_expirations_total 0\n") {
+		t.Error("the expiry that another server has found is logged or counted again")
+	}
 
 	redis.Kill()
 	c.await("/health", `"ready":false,"reason":"`)

@@ -33,6 +33,19 @@ type Mirror struct {
 // Used returns the size of the copies' grants in bytes.
 func (m *Mirror) Used() int64 { return m.used.Load() }
 
+// Count returns how many of the copied semaphores exist, and how many grants they have.
+func (m *Mirror) Count() (semaphores, grants int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range m.copies {
+		if c.state.Exists() {
+			semaphores++
+			grants += c.state.Grants()
+		}
+	}
+	return semaphores, grants
+}
+
 // Latest returns the highest stamp that the Mirror has had.
 func (m *Mirror) Latest() int64 {
 	m.mu.Lock()

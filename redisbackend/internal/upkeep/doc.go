@@ -4,7 +4,7 @@
 // A [Keeper] guards each call and takes its journal (keeper.go). It runs three loops:
 //
 //   - The sharer sends the journals to the other servers, and applies theirs (share.go). So any one server can restore
-//     everything. From those messages, it also knows which servers are alive (roster.go).
+//     everything. From those messages, it also knows which servers are alive (roster.go), and their events.
 //   - The walk goes slowly through the registry (walk.go). It reads what the copy lacks, because messages can be lost.
 //     The server is ready after its first walk. On one of the servers, the walk is also the reconciler.
 //   - The restorer compares the marked semaphores with Redis, and restores those that Redis is behind on (restore.go).

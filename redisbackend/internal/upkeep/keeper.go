@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/mirror"
 	"github.com/semserver/semserver/redisbackend/internal/script"
@@ -32,9 +33,10 @@ type Config struct {
 	// WalkEvery is how often a walk starts, unless one is still running.
 	WalkEvery time.Duration
 
-	// Expired and Changed get what the calls of this server find and change. They must not block.
+	// These three are those of redisbackend.Config.
 	Expired func(semaphore.Expiry)
-	Changed func(semaphore.Change)
+	Applied func(at time.Time, expired []semaphore.Expiry, changes []semaphore.Change)
+	Missed  func()
 
 	Logger  *slog.Logger
 	Metrics Metrics
@@ -72,6 +74,8 @@ type Replenisher interface {
 // A Keeper is the upkeep of one server. It is safe for concurrent use.
 type Keeper struct {
 	Config
+	LastLoss atomic.Pointer[wire.Loss] // nil until the first restore of lost writes
+
 	layout *script.Layout
 	mirror mirror.Mirror
 	sharer *sharer
@@ -186,12 +190,11 @@ func (k *Keeper) Report(name string, reply *script.Reply) {
 		}
 		lease.Key = name
 		k.Expired(lease)
-		k.sharer.addEvent(event{Expiry: &lease})
+		k.sharer.addEvent(event{Stamp: reply.Journal.Stamp, Expiry: &lease})
 	}
 	for _, change := range reply.Changes {
 		change.Key = name
-		k.Changed(change)
-		k.sharer.addEvent(event{Change: &change})
+		k.sharer.addEvent(event{Stamp: reply.Journal.Stamp, Change: &change})
 	}
 }
 

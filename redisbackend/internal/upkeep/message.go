@@ -44,8 +44,9 @@ type namedJournal struct {
 	Journal script.Journal
 }
 
-// An event has one of its fields set.
+// An event has a Change or an Expiry.
 type event struct {
+	Stamp  int64 // of its call; 0 from the first release
 	Change *semaphore.Change
 	Expiry *semaphore.Expiry
 }

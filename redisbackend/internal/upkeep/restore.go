@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/mirror"
 	"github.com/semserver/semserver/redisbackend/internal/script"
@@ -31,6 +32,7 @@ type tally struct {
 	semaphores int
 	permits    script.Merged
 	waiters    int64
+	unrestored int // grants
 }
 
 // runRestores restores the marked semaphores, until ctx is done.
@@ -75,6 +77,12 @@ func (k *Keeper) reportRestore(t tally) {
 	}
 	k.Logger.Warn("restored the data that Redis had lost", "semaphores", t.semaphores, "permits", t.permits.Added,
 		"ended_permits", t.permits.Removed, "waiters", t.waiters, "took_ms", time.Since(t.began).Milliseconds())
+
+	// The tally lacks what other servers have restored first, but the copy has it all.
+	if t.isLoss && k.isWhole.Load() {
+		semaphores, holders := k.mirror.Count()
+		k.LastLoss.Store(&wire.Loss{TimeMS: t.began.UnixMilli(), Semaphores: semaphores, Holders: holders, Unrestored: t.unrestored})
+	}
 }
 
 // An attempt is one try to restore all that was marked at its start.
@@ -223,9 +231,10 @@ func (a *attempt) reportOvertaken(ctx context.Context, name string, state script
 	}
 }
 
-func (k *Keeper) reportUnrestored(name, holder string, token int64, reason string) {
-	k.Metrics.Unrestored.Inc()
-	k.Logger.Error("cannot restore a permit, because "+reason+"; stop its holder", "semaphore", name, "holder", holder, "token", token)
+func (a *attempt) reportUnrestored(name, holder string, token int64, reason string) {
+	a.tally.unrestored++
+	a.Metrics.Unrestored.Inc()
+	a.Logger.Error("cannot restore a permit, because "+reason+"; stop its holder", "semaphore", name, "holder", holder, "token", token)
 }
 
 // newRestore returns the side call that runs the steps of a restore.
@@ -253,7 +262,7 @@ func (a *attempt) newRestore(name string, steps []*script.Op) *sideCall {
 				steps = nil
 				continue
 			}
-			a.count(name, steps[0], result.Value)
+			a.count(name, steps[0], result.Value, reply.Journal.Stamp)
 			steps = steps[1:]
 		}
 		call.Admitted = len(steps) > 0 && slices.Contains(call.Ops, steps[0]) // Redis has deferred it
@@ -263,7 +272,7 @@ func (a *attempt) newRestore(name string, steps []*script.Op) *sideCall {
 }
 
 // count adds the result of a step to the tally.
-func (a *attempt) count(name string, step *script.Op, result any) {
+func (a *attempt) count(name string, step *script.Op, result any, stamp int64) {
 	switch step.Request.(type) {
 	case script.Merge:
 		merged, _ := result.(script.Merged)
@@ -278,7 +287,7 @@ func (a *attempt) count(name string, step *script.Op, result any) {
 			a.tally.lostKeyOf = name
 		}
 		if a.mirror.Copy(name).After.Exists() {
-			a.Changed(semaphore.Change{Kind: semaphore.ChangeRedisRestored, Key: name})
+			a.sharer.addEvent(event{Stamp: stamp, Change: &semaphore.Change{Kind: semaphore.ChangeRedisRestored, Key: name}})
 		}
 	}
 }

@@ -24,10 +24,13 @@ type peer struct {
 	answered uint64 // the last question of this server that it has answered
 }
 
-// advance moves the clock, after Redis has answered a message that followed the previous one by elapsed.
-func (r *roster) advance(elapsed time.Duration) {
+// advance moves the clock, after Redis has answered a message that followed the previous one by elapsed. It reports
+// whether messages may be missing, because a server has fallen silent or this one does not hear itself.
+func (r *roster) advance(elapsed time.Duration) (hasGap bool) {
 	r.clock += min(elapsed, timing.Beat)
+	known := len(r.peers)
 	maps.DeleteFunc(r.peers, func(_ string, p *peer) bool { return r.clock-p.heardAt > timing.PeerSilence })
+	return len(r.peers) < known || r.clock > max(r.echoUntil, timing.PeerSilence)
 }
 
 func (r *roster) hearItself() { r.echoUntil = r.clock + timing.PeerSilence }

@@ -1,8 +1,8 @@
 package upkeep
 
 import (
+	"cmp"
 	"context"
-	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,16 +12,17 @@ import (
 	"github.com/semserver/semserver/redisbackend/internal/mirror"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/redisbackend/internal/timing"
+	"github.com/semserver/semserver/semaphore"
 )
 
-// A sharer sends this server's journals to the other servers, and applies theirs. A message that fails is not sent again,
-// because the gap starts a walk, which makes up for it.
+// A sharer sends this server's journals and events to the other servers, and applies theirs. A message that fails is not
+// sent again. The gap starts a walk, which makes up for the journals, and is reported for the sake of the events.
 type sharer struct {
-	id      string
+	Config
+	started time.Time
 	channel string
 	client  *conn.Client
 	mirror  *mirror.Mirror
-	logger  *slog.Logger
 	sendNow chan struct{}
 	walkNow chan<- struct{}
 	data    atomic.Int64 // the name of the data
@@ -47,11 +48,11 @@ type sharer struct {
 
 func newSharer(cfg Config, client *conn.Client, m *mirror.Mirror, walkNow chan<- struct{}) *sharer {
 	return &sharer{
-		id:      cfg.Caller.ID,
+		Config:  cfg,
+		started: time.Now(),
 		channel: cfg.Caller.Layout.News(cfg.Caller.Database),
 		client:  client,
 		mirror:  m,
-		logger:  cfg.Logger,
 		sendNow: make(chan struct{}, 1),
 		walkNow: walkNow,
 		sentAt:  time.Now(),
@@ -78,16 +79,26 @@ func (s *sharer) addJournal(name string, j *script.Journal) {
 	}
 }
 
+// addEvent reports and shares an event. Even a server that hears no other sends it, because others may hear this one.
 func (s *sharer) addEvent(e event) {
+	s.report(e)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.roster.isAlone():
-	case len(s.next.Events) == maxEvents:
+	if len(s.next.Events) == maxEvents {
 		s.next.OmittedEvents++
-	default:
-		s.next.Events = append(s.next.Events, e)
-		timing.Notify(s.sendNow)
+		return
+	}
+	s.next.Events = append(s.next.Events, e)
+	timing.Notify(s.sendNow)
+}
+
+func (s *sharer) report(e event) {
+	at := time.UnixMicro(cmp.Or(e.Stamp, time.Now().UnixMicro()))
+	if e.Expiry != nil {
+		s.Applied(at, []semaphore.Expiry{*e.Expiry}, nil)
+	} else if e.Change != nil {
+		s.Applied(at, nil, []semaphore.Change{*e.Change})
 	}
 }
 
@@ -179,19 +190,22 @@ func (s *sharer) send(ctx context.Context) {
 	isRefused := conn.IsRejected(err)
 	if isRefused && !s.hasWarned {
 		s.hasWarned = true
-		s.logger.Warn("cannot publish, so the other servers learn of this one's grants seconds late; allow PUBLISH on this channel",
+		s.Logger.Warn("cannot publish, so the other servers learn of this one's grants seconds late; allow PUBLISH on this channel",
 			"channel", s.channel, "error", err)
 	}
 	if err == nil || isRefused {
 		s.mu.Lock()
-		s.roster.advance(time.Since(s.sentAt))
+		hasGap := s.roster.advance(time.Since(s.sentAt))
+		if hasGap {
+			s.Missed()
+		}
 		s.mu.Unlock()
 		s.sentAt = time.Now()
 	}
 }
 
 func (s *sharer) publish(ctx context.Context, m message) error {
-	payload, err := m.encode(s.id)
+	payload, err := m.encode(s.Caller.ID)
 	if err != nil {
 		return err
 	}
@@ -231,7 +245,7 @@ func (s *sharer) takeNews() message {
 // receive handles a message of any server.
 func (s *sharer) receive(payload string) {
 	sender, encoded, _ := strings.Cut(payload, " ")
-	if sender == s.id {
+	if sender == s.Caller.ID {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.roster.hearItself()
@@ -240,7 +254,7 @@ func (s *sharer) receive(payload string) {
 
 	m, err := decodeMessage(encoded)
 	if err != nil {
-		s.logger.Debug("cannot read the message of another server", "error", err)
+		s.Logger.Debug("cannot read the message of another server", "error", err)
 		return
 	}
 	if m.HasJoined {
@@ -255,20 +269,29 @@ func (s *sharer) receive(payload string) {
 	for _, j := range m.Journals {
 		s.mirror.Apply(j.Name, &j.Journal)
 	}
+	for _, e := range m.Events {
+		s.report(e)
+	}
 	s.noteSender(sender, m) // only now, because an answer counts once its journals are in the mirror
 }
 
 func (s *sharer) noteSender(sender string, m message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	isNew, hasGap := s.roster.hear(sender, m.Number, m.Answers[s.Caller.ID])
+	if hasGap {
+		timing.Notify(s.walkNow)
+	}
+
+	// Nobody expects a server to know the events from before its start.
+	isFromBeforeStart := isNew && time.Since(s.started) < timing.PeerSilence
+	if m.OmittedEvents > 0 || (hasGap && !isFromBeforeStart) {
+		s.Missed()
+	}
+
 	if m.IsLeaving {
 		delete(s.roster.peers, sender)
 		return
-	}
-
-	isNew, hasGap := s.roster.hear(sender, m.Number, m.Answers[s.id])
-	if hasGap {
-		timing.Notify(s.walkNow)
 	}
 	if m.Question.Number != 0 {
 		if s.questions == nil {

@@ -9,12 +9,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
+	"github.com/semserver/semserver/redisbackend/internal/mirror"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/semaphore"
@@ -151,6 +153,64 @@ func TestRosterOutlastsAnOutage(t *testing.T) {
 	}
 	if !r.isAlone() || r.hearsItself() {
 		t.Errorf("after a silence while Redis answers: got %+v, want neither", r)
+	}
+}
+
+func TestSharerReportsEventsAndTheirLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got []string
+		layout, _ := script.NewLayout("sem:", false)
+		s := newSharer(Config{
+			Caller:  script.Caller{ID: "self", Layout: layout},
+			Expired: func(semaphore.Expiry) { t.Error("the expiry of another server is logged") },
+			Applied: func(at time.Time, expired []semaphore.Expiry, _ []semaphore.Change) {
+				got = append(got, fmt.Sprint(expired[0].Holder, at.UnixMicro()))
+			},
+			Missed: func() { got = append(got, "missed") },
+		}, nil, new(mirror.Mirror), make(chan struct{}, 1))
+		receive := func(what, sender string, m message, want ...string) {
+			t.Helper()
+			got = nil
+			payload, _ := m.encode(sender)
+			s.receive(string(payload))
+			if !slices.Equal(got, want) {
+				t.Errorf("%s: got %q, want %q", what, got, want)
+			}
+		}
+
+		events := []event{{Stamp: 7, Expiry: &semaphore.Expiry{Holder: "h"}}, {}} // a later release may have other fields
+		receive("an older server", "a", message{Number: 50})
+		receive("an event", "a", message{Number: 51, Events: events}, "h7")
+		receive("the server's own event", "self", message{Number: 1, Events: events})
+		receive("too many events", "a", message{Number: 52, OmittedEvents: 1}, "missed")
+		receive("a gap before the last message", "a", message{Number: 54, IsLeaving: true}, "missed")
+		time.Sleep(time.Minute)
+		receive("a new server", "b", message{Number: 1})
+		receive("a server that was not heard so far", "c", message{Number: 2}, "missed")
+	})
+}
+
+func TestRosterReportsSilence(t *testing.T) {
+	for name, test := range map[string]struct{ hearsItself, hearsPeer, want bool }{
+		"all is heard":    {true, true, false},
+		"the peer dies":   {true, false, true},
+		"no subscription": {false, true, true},
+	} {
+		var r roster
+		r.hear("peer", 1, 0)
+		hasGap := false
+		for range 2 * timing.PeerSilence / timing.Beat {
+			hasGap = r.advance(timing.Beat) || hasGap
+			if test.hearsItself {
+				r.hearItself()
+			}
+			if test.hearsPeer {
+				r.hear("peer", 1, 0)
+			}
+		}
+		if hasGap != test.want {
+			t.Errorf("%s: got the gap %v", name, hasGap)
+		}
 	}
 }
 
