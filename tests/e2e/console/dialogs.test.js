@@ -395,6 +395,72 @@ browserTest("a failed save says whether it may have changed something", async (t
   await says(dialogAlert(page), /may have been applied/);
 });
 
+/** Confirms the dialog. The server makes the change, but its reply is lost. */
+async function loseReply(page, verb, url) {
+  const route = await confirmAndHold(page, verb, url);
+  assert.ok((await route.fetch()).ok());
+  await route.abort();
+  await says(dialogAlert(page), /may have been applied/);
+}
+
+browserTest("after a lost reply, a save stores what the form shows", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("db", 4);
+  await server.post("db", "groups", { group: "acme", limit: 2 });
+  const page = await open(server, "/semaphores/db");
+  await button(page, "Edit settings").click();
+  await field(page, "Capacity").fill("40");
+  await field(page, "Rate limit").fill("5/1s");
+  await loseReply(page, "Save", "**/resize");
+  await field(page, "Capacity").fill("4");
+  await field(page, "Rate limit").fill("");
+  await (await confirmAndHold(page, "Save", "**/semaphores/db")).abort();
+  await says(dialogAlert(page), /Nothing was changed\. Your earlier attempt may still have been applied/);
+  await server.post("db", "resize", { max_waiters: 7 });
+  await submit(page, "Save");
+  const { capacity, rate, max_waiters } = await server.info("db");
+  assert.deepEqual({ capacity, rate, max_waiters }, { capacity: 4, rate: -1, max_waiters: 7 });
+
+  await button(page, "Edit acme").click();
+  await field(page, "Limit").fill("3");
+  await field(page, "Weight").fill("9");
+  await loseReply(page, "Save", "**/groups");
+  await field(page, "Limit").fill("2");
+  await field(page, "Weight").fill("");
+  await submit(page, "Save");
+
+  await button(page, "Add group").click();
+  await field(page, "Group").fill("globex");
+  await field(page, "Limit").fill("0");
+  await loseReply(page, "Save", "**/groups");
+  await field(page, "Limit").fill("");
+  await field(page, "Weight").fill("5");
+  await submit(page, "Save");
+  const groups = (await server.get("db", "groups")).groups.map((g) => `${g.group} ${g.limit} ${g.weight}`);
+  assert.deepEqual(groups.sort(), ["acme 2 1", "globex -1 5"]);
+
+  await button(page, "Pause").click();
+  await field(page, "Duration").fill("1h");
+  await loseReply(page, "Pause", "**/pause");
+  await field(page, "Duration").fill("1m");
+  await confirm(page, "Pause");
+  await says(dialogAlert(page), /A longer pause is running/);
+});
+
+browserTest("a save that arrives late does not undo the return to the old value", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("db", 4);
+  const page = await open(server, "/semaphores/db");
+  await button(page, "Edit settings").click();
+  await field(page, "Capacity").fill("40");
+  const late = await confirmAndHold(page, "Save", "**/resize");
+  await late.abort();
+  await says(dialogAlert(page), /may have been applied/);
+  await field(page, "Capacity").fill("4");
+  await submit(page, "Save");
+  await assert.rejects(server.post("db", "resize", late.request().postDataJSON()), /CONFLICT/);
+});
+
 browserTest("a form has the limits of the server, and names the field that exceeds one", async (t, open) => {
   const server = await startRedisMode(t);
   const page = await open(server);

@@ -84,7 +84,27 @@ browserTest("a question about one customer of many", async (t, open) => {
   await says(section(page, "Holders"), /127\.[\d.]+:\d+/);
 
   await page.getByRole("searchbox").fill("cust-999");
-  await says(section(page, "Groups"), /No group with exactly this name.*so the defaults apply/);
+  await says(section(page, "Groups"), /No group with such a name.*so the defaults apply/);
+});
+
+browserTest("a customer beyond the listed groups, in another case or without its accents", async (t, open) => {
+  const { server } = await startGateway(t);
+  await server.post("llm", "groups", { group: "Zeta-Corp", limit: 2 });
+  await server.post("llm", "groups", { group: "Zürich", limit: 3 });
+  const page = await open(server, "/semaphores/llm");
+  const groups = section(page, "Groups");
+  await page.getByRole("searchbox").fill("zeta");
+  await shows(column(groups, "Group"), ["Zeta-Corp"]);
+  await shows(column(groups, "Permits held / limit"), ["0 / 2"]);
+  await page.getByRole("searchbox").fill("zurich");
+  await shows(column(groups, "Group"), ["Zürich"]);
+
+  // A search that does not reach the last group proves nothing, but it still finds a whole name.
+  await page.route("**/groups?match=*", (route) => route.fulfill({ json: { groups: [], next_cursor: "1" } }));
+  await page.getByRole("searchbox").fill("zeta");
+  await says(groups, /too many to search them all/);
+  await page.getByRole("searchbox").fill("Zeta-Corp");
+  await shows(column(groups, "Group"), ["Zeta-Corp"]);
 });
 
 browserTest("a customer of whose name only a part is known", async (t, open) => {
@@ -128,7 +148,7 @@ browserTest("a stuck holder", async (t, open) => {
     persist: true,
     lease_ms: null,
   });
-  for (let i = 0; i < 5; i++) {
+  for (let i = 0; i < 10; i++) {
     await server.acquire("exports", "quick");
     await server.post("exports", "release", { holder: "quick" });
   }
@@ -142,6 +162,34 @@ browserTest("a stuck holder", async (t, open) => {
   await says(page.getByRole("dialog"), /“nightly-export batch-7”.*7f3a/);
   await submit(page, "Release");
   await shows(holders(page), ["report"]);
+});
+
+browserTest("a holder is not called stuck because of one short grant", async (t, open) => {
+  const server = await startServer(t);
+  async function runQuickJob() {
+    await server.acquire("db", "quick", { capacity: 2 });
+    await server.post("db", "release", { holder: "quick" });
+  }
+  await runQuickJob();
+  await server.acquire("db", "long");
+  await server.enqueue("db", "next", { permits: 2 });
+  const page = await open(server, "/semaphores/db");
+  const why = section(page, "Why requests wait");
+  await says(why, /“long”, has held 1 permit for [1-5]\ds/);
+  assert.doesNotMatch(await why.textContent(), /stuck/);
+
+  await server.post("db", "cancel", { holder: "next" });
+  for (let i = 0; i < 9; i++) await runQuickJob();
+  await server.enqueue("db", "next", { permits: 2 });
+  await says(why, /If it is stuck/);
+});
+
+browserTest("a capacity of 0", async (t, open) => {
+  const server = await startServer(t);
+  await server.acquire("held", "first", { capacity: 1 });
+  await server.post("held", "resize", { capacity: 0 });
+  await server.create("idle", 0);
+  await shows(column(await open(server), "Status"), ["Stopped", "Stopped"]);
 });
 
 browserTest("a dead leader, and then a lost quorum", async (t, open) => {
@@ -316,6 +364,58 @@ for (const [mode, start] of Object.entries({ cluster: startServer, Redis: startR
 
     await server.post("db", "release", { holder: "7f3a" });
     await says(eventDetails(page).first(), /Capacity 1 → 4/);
+  });
+
+  browserTest(`a lower capacity that ends with its waiter in ${mode} mode`, async (t, open) => {
+    const server = await start(t, NO_SAMPLES);
+    for (const holder of ["first", "second"]) await server.acquire("db", holder, { capacity: 4 });
+    for (const holder of ["early", "late"]) await server.enqueue("db", holder, { capacity: 1 });
+    await server.post("db", "cancel", { holder: "late" });
+    const page = await open(server, "/semaphores/db");
+    await shows(eventDetails(page).first(), ["The waiter “late” has left, and no longer requests a capacity of 1"]);
+    await says(section(page, "Why requests wait"), /Last change, .* ago: Requested by the waiter “early”/);
+
+    await server.post("db", "cancel", { holder: "early" });
+    await server.acquire("db", "brief", { capacity: 2, wait_ms: 1 }).catch(() => {});
+    await says(eventDetails(page), /^The waiter “brief” has left.*\nRequested by .*\nThe waiter “early” has left/);
+  });
+
+  browserTest(`waiters that give up in ${mode} mode`, async (t, open) => {
+    const server = await start(t);
+    await server.acquire("db", "first", { capacity: 1 });
+    const samples = async () => (await server.get("db", "history")).samples;
+    const page = await open(server, "/semaphores/db");
+
+    // The sample in which the waits end has no average if the server has missed the one before, so try again then.
+    const waiters = ["a", "b", "c", "d", "e", "f"];
+    let longest;
+    await eventually(async () => {
+      const began = Date.now();
+      for (const holder of waiters) await server.enqueue("db", holder);
+      await eventually(async () => assert.equal((await samples()).at(-2).waiters, 6));
+      await Promise.all(waiters.slice(1).map((holder) => server.post("db", "cancel", { holder })));
+      await server.post("db", "release", { holder: "first" });
+      longest = Math.max(longest ?? 0, Date.now() - began);
+      await eventually(async () => assert.equal((await samples()).at(-1).waiters, 0));
+      await server.post("db", "release", { holder: "a" });
+      await server.acquire("db", "first");
+      assert.ok((await samples()).some(({ wait_ms }) => wait_ms > 0));
+    });
+
+    // The legend shows the last sample, so the history ends with the highest average.
+    const history = await server.get("db", "history");
+    const peak = history.samples.reduce((a, b) => (b.wait_ms > a.wait_ms ? b : a));
+    const json = {
+      ...history,
+      now_ms: peak.time_ms,
+      samples: history.samples.filter((s) => s.time_ms <= peak.time_ms),
+    };
+    await page.route("**/history?*", (route) => route.fulfill({ json }));
+    const legend = page.getByRole("figure", { name: "Average wait" }).locator("b");
+    await says(legend, /^[1-9][\d.]*m?s$/);
+    const text = await legend.textContent();
+    const shown = parseFloat(text) * (text.endsWith("ms") ? 1 : 1000);
+    assert.ok(shown <= longest + 500, `the average is ${text}, but nobody has waited for more than ${longest} ms`);
   });
 
   browserTest(`many expired leases of equal jobs in ${mode} mode`, async (t, open) => {

@@ -1,19 +1,48 @@
 // Finds things: by links, by Back, by searching, and by reading names.
 import assert from "node:assert/strict";
 import { browserTest, button, column, holders, says, section, shows, signIn } from "./browser.js";
-import { eventually, startServer, startWithHolder } from "./servers.js";
+import { eventually, PASSWORD, startProgram, startServer, startWithHolder } from "./servers.js";
 
-browserTest("the empty page has a command for this server", async (t, open) => {
+browserTest("the empty page has a command that its user can run, or none", async (t, open) => {
+  async function run(page, server, input) {
+    const job = startProgram(t, "sh", ["-c", await page.locator("code").textContent()], input);
+    await eventually(async () => assert.equal((await server.info("demo")).holders, 1));
+    assert.equal(job.exitCode, null);
+  }
   const server = await startServer(t, { auth: true });
   const page = await open(server);
-  await signIn(page, "team");
-  const command = (flags) => `semctl run ${flags} --sem demo --capacity 2 -- sleep 20`;
-  await shows(page.locator("code"), [command(`--addr ${server.address} --user team`)]);
+  for (const user of ["team", "viewer", "tenant"]) {
+    await signIn(page, user);
+    await page.getByText("if your user may see it").waitFor();
+    await shows(page.locator("code"), []);
+    await button(page, "Sign out").click();
+  }
+  await signIn(page, "admin");
+  assert.ok(!(await page.locator("code").textContent()).includes(PASSWORD));
+  await run(page, server, `${PASSWORD}\n`);
 
-  const identity = { user: "default", permissions: [], client_address: "[::]:7361", client_tls: true };
-  await page.route("**/whoami", (route) => route.fulfill({ json: identity }));
-  await page.reload();
-  await shows(page.locator("code"), [command(`--addr ${new URL(server.url).hostname}:7361 --tls`)]);
+  const withoutLogins = await startServer(t);
+  await run(await open(withoutLogins), withoutLogins);
+});
+
+browserTest("the command of the empty page has an address that can be reached", async (t, open) => {
+  const server = await startServer(t);
+  const page = await open(server);
+  const json = { ...(await server.call("GET", "/v1/whoami")), client_address: "[::]:7361", client_tls: true };
+  await page.route("**/whoami?*", (route) => route.fulfill({ json }));
+  const flags = `--addr ${new URL(server.url).hostname}:7361 --tls`;
+  await shows(page.locator("code"), [`semctl run ${flags} --sem demo --capacity 2 -- sleep 20`]);
+});
+
+browserTest("signing in can be canceled, unless the server needs it", async (t, open) => {
+  const page = await open(await startWithHolder(t), "/semaphores/db");
+  await button(page, "Sign in").click();
+  await signIn(page, "nobody");
+  await shows(page.getByRole("alert"), ["Incorrect username or password."]);
+  await button(page, "Cancel").click();
+  await shows(holders(page), ["first"]);
+
+  await shows((await open(await startServer(t, { auth: true }))).getByRole("button"), ["Sign in"]);
 });
 
 browserTest("a link works without encoding, or says what is wrong with it", async (t, open) => {
@@ -92,17 +121,31 @@ browserTest("Back after signing out shows nothing of the last user", async (t, o
   }
 });
 
-browserTest("a search ignores the case in any script", async (t, open) => {
+browserTest("a search ignores the case and missing accents in any script", async (t, open) => {
   const server = await startServer(t);
   const long = "x".repeat(400);
-  const labels = ["Émile Zola", "Èmile", "Фёдор", "ΟΔΟΣ", "Οδος", "夜间导出", `${long}1`, `${long}2`];
+  const labels = [
+    "Émile Zola",
+    "Èmile",
+    "Фёдор",
+    "ΟΔΟΣ",
+    "Οδος",
+    "夜间导出",
+    "Zürich",
+    "Zu\u0308rich 2",
+    `${long}1`,
+    `${long}2`,
+  ];
   for (const [i, label] of labels.entries()) await server.acquire("Été", `job-${i}`, { capacity: 10, label });
   const page = await open(server);
-  await page.getByRole("searchbox").fill("éTÉ");
+  await page.getByRole("searchbox").fill("etE");
   await page.getByRole("link", { name: "Été" }).click();
   await shows(holders(page), labels);
   for (const [text, found] of [
     ["émile", ["Émile Zola"]],
+    ["zurich", ["Zürich", "Zu\u0308rich 2"]],
+    ["emile", ["Émile Zola", "Èmile"]],
+    ["федор", ["Фёдор"]],
     ["фЁдоР", ["Фёдор"]],
     ["οδοσ", ["ΟΔΟΣ", "Οδος"]],
     ["间导", ["夜间导出"]],

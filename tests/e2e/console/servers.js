@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer as createHTTPServer, request } from "node:http";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +12,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-const BINARY = fileURLToPath(new URL("../../../bin/semserver", import.meta.url));
+const BIN = fileURLToPath(new URL("../../../bin", import.meta.url));
+const BINARY = join(BIN, "semserver");
 
 // Outgoing connections use 127.0.0.1, so they cannot take a port on this address while its server is down.
 const HOST = process.platform === "linux" ? "127.0.9.1" : "127.0.0.1";
@@ -25,6 +27,7 @@ user nogroups on >${PASSWORD} ~* +@connection +@read -sem.groups
 user nowaiters on >${PASSWORD} ~* +@all -sem.waiters
 user outsider on >${PASSWORD} ~team-* +@all -sem.node
 user team on >${PASSWORD} %R~* ~team-* +@all -@dangerous
+user tenant on >${PASSWORD} ~* +@all %G~acme
 `;
 
 const root = mkdtempSync(join(tmpdir(), "semserver-console-"));
@@ -164,11 +167,84 @@ export async function startWithSentinel(t) {
   return Object.assign(server, { killMaster, failOver: () => expect(sentinel, "SENTINEL FAILOVER main", /OK/) });
 }
 
-/** Starts Redis and a server. `redis` runs a command in that Redis. */
+const redisCLI = (port, ...command) => promisify(execFile)("redis-cli", ["-e", "-h", HOST, "-p", port, ...command]);
+
+/**
+ * Starts Redis and a server. `redis` runs a command in that Redis, and `startRedis` starts it again without its data.
+ * `startPeer` starts another server, which can log in to Redis as the user "peer".
+ */
 export async function startRedisMode(t, { flags = [], ...options } = {}) {
   const port = await freePort();
-  const killRedis = launch(t, root, "redis-server", ["--bind", HOST, "--port", port, "--save", ""]);
-  const server = await startServer(t, { ...options, flags: ["--redis", `redis://${HOST}:${port}`, ...flags] });
-  const redis = (...command) => promisify(execFile)("redis-cli", ["-e", "-h", HOST, "-p", port, ...command]);
-  return Object.assign(server, { killRedis, redis });
+  let killRedis;
+  const startRedis = () =>
+    (killRedis = launch(t, root, "redis-server", ["--bind", HOST, "--port", port, "--save", ""]));
+  const start = (login = "") =>
+    startServer(t, { ...options, flags: ["--redis", `redis://${login}${HOST}:${port}`, ...flags] });
+  startRedis();
+  return Object.assign(await start(), {
+    redis: (...command) => redisCLI(port, ...command),
+    killRedis: () => killRedis(),
+    startRedis,
+    startPeer: ({ asPeer } = {}) => start(asPeer ? "peer:secret@" : ""),
+  });
+}
+
+/** Starts a Redis Cluster of three masters, and two servers. Their `redis` runs a command in all masters. */
+export async function startOnRedisCluster(t) {
+  const masters = [];
+  for (const [first, last] of [
+    [0, 5000],
+    [5001, 11_000],
+    [11_001, 16_383],
+  ]) {
+    const [port, bus] = [await freePort(), await freePort()];
+    const network = ["--bind", HOST, "--bind-source-addr", HOST, "--protected-mode", "no", "--port", port];
+    const cluster = ["--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-announce-ip", HOST];
+    launch(t, mkdtempSync(join(root, "redis-")), "redis-server", [...network, ...cluster, "--save", ""]);
+    await eventually(() => redisCLI(port, "CLUSTER", "ADDSLOTSRANGE", first, last));
+    for (const other of masters) await redisCLI(other, "CLUSTER", "MEET", HOST, port, bus);
+    masters.push(port);
+  }
+  const redis = (...command) => Promise.all(masters.map((port) => redisCLI(port, ...command)));
+  await eventually(async () => {
+    for (const { stdout } of await redis("CLUSTER", "INFO")) assert.match(stdout, /cluster_state:ok/);
+  });
+
+  const start = () => startServer(t, { flags: ["--redis", `redis-cluster://${HOST}:${masters[0]}`] });
+  return (await Promise.all([start(), start()])).map((server) => Object.assign(server, { redis }));
+}
+
+/**
+ * Starts a load balancer that sends the requests for each path to the servers in turn. It answers 502 for one that is
+ * down. `answered` has the servers that have answered a request for a history.
+ */
+export async function startBalancer(t, servers) {
+  const turns = new Map();
+  const answered = new Set();
+  const balancer = createHTTPServer((incoming, outgoing) => {
+    const [path] = incoming.url.split("?");
+    turns.set(path, (turns.get(path) ?? turns.size) + 1);
+    const server = servers[turns.get(path) % servers.length];
+    const { method, headers } = incoming;
+    const forwarded = request(server.url + incoming.url, { method, headers, agent: false }, (response) => {
+      if (path.endsWith("/history")) answered.add(server);
+      response.pipe(outgoing.writeHead(response.statusCode, response.headers));
+    });
+    forwarded.on("error", () => (outgoing.headersSent ? outgoing.destroy() : outgoing.writeHead(502).end()));
+    incoming.pipe(forwarded);
+  });
+  await once(balancer.listen(0, HOST), "listening");
+  t.after(() => balancer.close().closeAllConnections());
+  return { url: `http://${HOST}:${balancer.address().port}`, answered };
+}
+
+/** Runs a program with bin/ on its PATH and a text as its input. The process has its errors in `log`, and ends with the test. */
+export function startProgram(t, command, args, input = "") {
+  const env = { ...process.env, PATH: `${BIN}:${process.env.PATH}` };
+  const child = spawn(command, args, { env, detached: true, stdio: ["pipe", "ignore", "pipe"] });
+  child.log = "";
+  child.stderr.on("data", (text) => (child.log += text));
+  child.stdin.end(input);
+  t.after(() => child.exitCode === null && child.signalCode === null && process.kill(-child.pid, "SIGTERM"));
+  return child;
 }

@@ -1,6 +1,6 @@
 // The client of the JSON API. URLs are relative, so the console also works under a reverse proxy's path prefix.
 import { t } from "./i18n.js";
-import { contains, encodedPattern } from "./search.js";
+import { contains, encodedPatterns } from "./search.js";
 import { InputError } from "./settings.js";
 
 const CREDENTIALS = "semserver.credentials";
@@ -57,6 +57,11 @@ export class Attempt {
   canceled = false;
   /** A change is on its way, or has arrived. Nothing can call it back. */
   sent = false;
+
+  /** unconfirmed has the forms of the dialog's earlier attempts that may have changed something, or still may. */
+  constructor(unconfirmed) {
+    this.unconfirmed = unconfirmed;
+  }
 }
 
 /** Even a request that fails may have changed something. */
@@ -100,6 +105,9 @@ export function signIn(user, password) {
 export const signOut = () => sessionStorage.removeItem(CREDENTIALS);
 export const whoami = () => request("GET", "/v1/whoami");
 
+/** Like whoami, but with the permissions on one semaphore. */
+export const whoamiOn = (semaphore) => request("GET", `/v1/whoami?${new URLSearchParams({ semaphore })}`);
+
 export async function listSemaphores() {
   const semaphores = [];
   let cursor;
@@ -113,29 +121,45 @@ export async function listSemaphores() {
 }
 
 /**
- * Searches the listings ("holders", "waiters") for rows whose ID, label or group contains text, in any case.
+ * Searches the listings ("holders", "waiters", "groups") for rows whose ID, label or group contains text.
  * It returns the rows of each listing, and in `incomplete` whether that listing may have more.
  */
 export async function search(path, listings, text) {
   const result = { incomplete: {}, time: Date.now() };
-  const match = encodedPattern(text);
-  const matches = ({ holder, label, group }) => [holder, label, group].some((name) => contains(name, text));
+  const matches = ({ holder = "", label = "", group }) => [holder, label, group].some((name) => contains(name, text));
   for (const listing of listings) {
-    const rows = [];
-    let cursor;
-    for (let i = 0; i < MAX_PAGES; i++) {
-      const page = await read(`${path}/${listing}?match=${match}`, { count: MAX_ROWS, ...(cursor && { cursor }) });
-      rows.push(...page[listing].filter(matches));
-      cursor = page.next_cursor;
-      if (!cursor || rows.length >= MAX_ROWS) break;
+    const rows = new Map();
+
+    /** Reports whether it has reached the end of the listing. */
+    async function collect(match) {
+      let cursor;
+      for (let i = 0; i < MAX_PAGES && rows.size < MAX_ROWS; i++) {
+        const page = await read(`${path}/${listing}?match=${match}`, { count: MAX_ROWS, ...(cursor && { cursor }) });
+        for (const row of page[listing].filter(matches)) rows.set(row.holder ?? row.group, row);
+        cursor = page.next_cursor;
+        if (!cursor) return true;
+      }
+      return false;
     }
-    result[listing] = rows;
-    result.incomplete[listing] = Boolean(cursor);
+
+    const [widest, narrower] = encodedPatterns(text);
+    const isComplete = await collect(widest);
+    if (!isComplete && narrower) await collect(narrower);
+    result[listing] = [...rows.values()];
+    result.incomplete[listing] = !isComplete;
   }
   return result;
 }
 
-export const searchGroup = (path, group) => read(`${path}/groups`, { group });
+/** Like search. The group that has text as its whole name is found among any number of groups. */
+export async function searchGroups(path, text) {
+  const found = await search(path, ["groups"], text);
+  if (found.incomplete.groups && !found.groups.some(({ group }) => group === text)) {
+    found.groups.push(...(await read(`${path}/groups`, { group: text })).groups);
+  }
+  return found;
+}
+
 export const health = () => request("GET", "/v1/health");
 export const history = (path) => read(`${path}/history`);
 export const listNodes = () => read("/v1/nodes");

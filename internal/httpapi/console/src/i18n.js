@@ -33,5 +33,12 @@ export function formatMeasured(ms) {
 /** Formats a timestamp as the local time of day. */
 export const formatTime = new Intl.DateTimeFormat(language, { timeStyle: "medium", hourCycle: "h23" }).format;
 
+/** Like formatTime, but with the date. */
+export const formatMoment = new Intl.DateTimeFormat(language, {
+  dateStyle: "medium",
+  timeStyle: "medium",
+  hourCycle: "h23",
+}).format;
+
 /** Stands for a value that is absent or unknown. */
 export const NONE = "–";

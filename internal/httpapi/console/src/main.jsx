@@ -17,12 +17,30 @@ import "./styles/table.css";
 function App() {
   const [session, setSession] = useState(); // undefined while connecting, null while signed out
   useEvent(api.events, "unauthorized", () => setSession(null));
+  const [isOptional, setOptional] = useState(false); // the user has chosen to sign in, and can go on without
+  function chooseSignIn() {
+    setOptional(true);
+    setSession(null);
+  }
 
   // Back can restore a page as it was left, also after its user has signed out on a later page.
   useEvent(window, "pagehide", () => setSession(undefined));
 
-  if (session) return <Console session={session} onSignIn={() => setSession(null)} />;
-  return <Page>{session === null ? <SignIn onSession={setSession} /> : <Connect onSession={setSession} />}</Page>;
+  if (session) return <Console session={session} onSignIn={chooseSignIn} />;
+  return (
+    <Page>
+      {session === null ? (
+        <SignIn onSession={setSession} onCancel={isOptional && signOut} />
+      ) : (
+        <Connect onSession={setSession} />
+      )}
+    </Page>
+  );
+}
+
+function signOut() {
+  api.signOut();
+  location.reload();
 }
 
 function Console({ session, onSignIn }) {
@@ -38,7 +56,7 @@ function Console({ session, onSignIn }) {
       navigation={<Navigation {...{ session, route, health, mayListNodes, onSignIn }} />}
       alert={<HealthBanner health={health} linked={mayListNodes && route !== "#/nodes"} />}
     >
-      <View key={route} route={route} session={session} open={open} />
+      <View key={route} route={route} session={session} health={health.data} open={open} />
       {dialog}
     </Page>
   );
@@ -73,14 +91,14 @@ function Connect({ onSession }) {
   return <PollStatus poll={usePoll(() => api.whoami().then(onSession))} />;
 }
 
-function View({ route, session, open }) {
+function View({ route, session, health, open }) {
   // Without this, a bug in a view would leave a blank page, or old data that looks current.
   const [error] = useErrorBoundary((error) => reportError(error));
   if (error) return <Banner>{t.crashed(error.message)}</Banner>;
 
   if (route === "#/nodes") return <Nodes />;
   const [, name] = route.match(/^#\/semaphores\/(.+)$/) ?? [];
-  if (!name) return <Semaphores session={session} open={open} />;
+  if (!name) return <Semaphores session={session} health={health} open={open} />;
 
   // A browser would resolve these names as parts of the path.
   if (/^(\.|%2e){1,2}$/i.test(name)) return <Banner>{t.invalidName}</Banner>;
@@ -91,11 +109,6 @@ function View({ route, session, open }) {
 }
 
 function Navigation({ session: { user, anonymous }, route, health, mayListNodes, onSignIn }) {
-  function signOut() {
-    api.signOut();
-    location.reload();
-  }
-
   return (
     <>
       <nav>

@@ -6,6 +6,9 @@ import { bucketWithBurst } from "./settings.js";
 const STUCK_FACTOR = 10;
 const STUCK_MIN_MS = 10_000;
 
+/** The average of fewer grants says too little about what is usual. */
+const STUCK_MIN_GRANTS = 10;
+
 /** Stuck holders are blamed for a queue if they have this share of the permits. One straggler in a thousand is not. */
 const STUCK_SHARE = 1 / 4;
 
@@ -43,7 +46,9 @@ export function averageHold({ held_ms_total, releases, expirations }) {
 }
 
 export const looksStuck = (semaphore, { held_ms }) =>
-  held_ms >= STUCK_MIN_MS && held_ms >= STUCK_FACTOR * averageHold(semaphore);
+  semaphore.releases + semaphore.expirations >= STUCK_MIN_GRANTS &&
+  held_ms >= STUCK_MIN_MS &&
+  held_ms >= STUCK_FACTOR * averageHold(semaphore);
 
 /** Reports whether a group waits for its own limit, pause, rate or budget, and not for the semaphore's. */
 function hasOwnCause(semaphore, group) {

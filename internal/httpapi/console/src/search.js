@@ -1,4 +1,4 @@
-// Searches for a part of a name, in any case and in any script.
+// Searches for a part of a name, in any case and in any script. A text without accents also finds names with them.
 
 /** A character takes up to 16 bytes of a pattern, and the server accepts 1,024. */
 const MAX_PATTERN_CHARACTERS = 60;
@@ -6,16 +6,36 @@ const MAX_PATTERN_CHARACTERS = 60;
 const utf8 = (text) => [...new TextEncoder().encode(text)];
 const percentEncoded = (byte) => `%${byte.toString(16).padStart(2, "0")}`;
 
+const withoutAccents = (text) =>
+  text
+    .normalize("NFD")
+    .replace(/[\u0300-\u036f]/g, "")
+    .normalize();
+const hasAccents = (text) => withoutAccents(text) !== text.normalize();
+
 /** It compares upper case, because the lower case of a Greek sigma depends on its position. */
-export const contains = (name, text) => name.toUpperCase().includes(text.toUpperCase());
+export function contains(name, text) {
+  const comparable = hasAccents(text) ? name.normalize() : withoutAccents(name);
+  return comparable.toUpperCase().includes(text.normalize().toUpperCase());
+}
 
 /**
- * Returns a glob pattern for the names that contain text. It can match other names too, so check them with contains.
+ * Returns glob patterns for the names that contain text. They can match other names too, so check them with contains.
+ * The first one finds all such names. The second, if there is one, ignores those with accents, but matches fewer others.
  *
  * A pattern matches bytes, and so needs parts of characters, which a string cannot hold. It is therefore percent-encoded.
  */
-export function encodedPattern(text) {
-  return `*${[...text].slice(0, MAX_PATTERN_CHARACTERS).map(patternFor).join("")}*`;
+export function encodedPatterns(text) {
+  const characters = [...text].slice(0, MAX_PATTERN_CHARACTERS);
+  const strict = `*${characters.map(patternFor).join("")}*`;
+  const loose = `*${characters.map(patternWithAccents).join("")}*`;
+  return hasAccents(text) || loose === strict ? [strict] : [loose, strict];
+}
+
+/** In UTF-8, a Latin letter with accents starts with the plain letter, with a byte from C3 to C8, or with E1. */
+function patternWithAccents(character) {
+  if (/[a-z]/i.test(character)) return `%5B${character.toLowerCase()}${character.toUpperCase()}%c3-%c8%e1%5D*`;
+  return /\p{Cased}/u.test(character) ? "*" : patternFor(character);
 }
 
 function patternFor(character) {

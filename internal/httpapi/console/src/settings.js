@@ -164,6 +164,15 @@ export function checkLeases(body, semaphore, serverMaximum) {
 export const toForm = (settings, owner) => Object.assign({}, ...settings.map((setting) => setting.toForm(owner)));
 
 /**
+ * Returns the first texts of a form, with null for each input that an unconfirmed save may have changed. Such an input
+ * counts as edited, even if it has its first text again.
+ */
+export function stillKnown(first, unconfirmed) {
+  const isKnown = (name) => unconfirmed.every((form) => form[name].trim() === first[name]);
+  return Object.fromEntries(Object.keys(first).map((name) => [name, isKnown(name) ? first[name] : null]));
+}
+
+/**
  * Returns the texts that the user has edited, and the current ones for all other inputs. A request can have to repeat
  * an input that was not edited, such as the rate of a new burst, and somebody else may have changed that meanwhile.
  */

@@ -29,8 +29,9 @@ export function useDialog() {
 function Dialog({ title, hint, fields, verb, dismiss = t.cancel, tone = "", wide, run, destination, onClose }) {
   const dialog = useRef();
   const running = useRef(); // the Attempt, until it ends
+  const unconfirmed = useRef([]); // see Attempt
   const [state, setState] = useState({});
-  const { busy, tooLate, done, error, sent } = state;
+  const { busy, tooLate, done, error, sent, inDoubt } = state;
   useLayoutEffect(() => dialog.current.showModal(), []);
   useEvent(window, "hashchange", cancel);
 
@@ -67,7 +68,7 @@ function Dialog({ title, hint, fields, verb, dismiss = t.cancel, tone = "", wide
     if (running.current || done) return;
     const form = event.target;
     const values = Object.fromEntries(new FormData(form));
-    const attempt = new Attempt();
+    const attempt = new Attempt(unconfirmed.current);
     running.current = attempt;
     setState({ busy: true });
     const error = await run(values, attempt).then(
@@ -75,11 +76,12 @@ function Dialog({ title, hint, fields, verb, dismiss = t.cancel, tone = "", wide
       (error) => error,
     );
     running.current = null;
+    if (error && attempt.sent && isUncertain(error)) unconfirmed.current.push(values);
 
     if (attempt.canceled && !attempt.sent) {
       dialog.current?.close();
     } else if (error) {
-      setState({ error, sent: attempt.sent });
+      setState({ error, sent: attempt.sent, inDoubt: unconfirmed.current.length > 0 });
       if (error.field) form.elements[error.field].focus();
     } else if (attempt.canceled) {
       setState({ done: true });
@@ -98,7 +100,7 @@ function Dialog({ title, hint, fields, verb, dismiss = t.cancel, tone = "", wide
         <footer>
           {tooLate && <Banner tone="warning">{t.tooLate}</Banner>}
           {done && <Banner tone="warning">{t.madeAnyway}</Banner>}
-          {error && !error.field && <Failure error={error} sent={sent} />}
+          {error && !error.field && <Failure error={error} sent={sent} inDoubt={inDoubt} />}
           <div class="row end">
             <button type="button" aria-disabled={tooLate} onClick={cancel}>
               {done ? t.close : dismiss}
@@ -113,8 +115,17 @@ function Dialog({ title, hint, fields, verb, dismiss = t.cancel, tone = "", wide
   );
 }
 
-function Failure({ error, sent }) {
-  if (!(error instanceof Warning)) return <Banner>{describe(error, sent)}</Banner>;
+function Failure({ error, sent, inDoubt }) {
+  if (!(error instanceof Warning)) {
+    // "Nothing was changed" is only about the last attempt.
+    const earlier = inDoubt && !(sent && isUncertain(error)) && t.sentenceGap + t.earlierUncertain;
+    return (
+      <Banner>
+        {describe(error, sent)}
+        {earlier}
+      </Banner>
+    );
+  }
   return (
     <>
       <Banner tone="warning">{error.message}</Banner>
@@ -125,6 +136,8 @@ function Failure({ error, sent }) {
     </>
   );
 }
+
+const isUncertain = (error) => !(error instanceof InputError) && (!error.code || error.code === "UNCERTAIN");
 
 /** The server's messages are written for clients of the protocol, so they are only the last resort. */
 function describe(error, sent) {

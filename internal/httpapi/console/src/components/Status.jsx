@@ -20,6 +20,7 @@ function waitStatus(s) {
 }
 
 function fullStatus({ in_use, capacity }) {
+  if (capacity === 0) return t.stopped;
   if (in_use > capacity) return t.overCapacity;
   return in_use === capacity ? t.full : t.noneFree;
 }

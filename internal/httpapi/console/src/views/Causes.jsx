@@ -1,7 +1,7 @@
 import { formatDuration, formatNumber, t } from "../i18n.js";
 import { causes } from "../reasons.js";
 import * as actions from "./actions.jsx";
-import { eventText } from "./history.jsx";
+import { eventText, isWithdrawal } from "./history.jsx";
 
 /** The table of groups has the reason of every group. */
 const MAX_CAUSES = 3;
@@ -49,21 +49,25 @@ export function Causes({ overview, history, mode, button }) {
 }
 
 /** Shows the last recent change of the setting that a remedy would edit. Many incidents begin with one. */
-function LastChange({ history: { events, now_ms }, semaphore, remedies }) {
+function LastChange({ history: { events, now_ms, missed_ms }, semaphore, remedies }) {
   const remedy = remedies.find(({ edit }) => edit);
   if (!remedy) return null;
 
   // "rate" also stands for "rate_burst", and a group's "limit" for the semaphore's "group_limit".
   const prefixIn = (event) => (remedy.group && event.type === "resized" ? `group_${remedy.edit}` : remedy.edit);
   const related = (event) => (event.changes ?? []).filter(({ setting }) => setting.startsWith(prefixIn(event)));
-  function applies({ type, group, changes }) {
-    // The clients' capacity also changes without an event, as when a waiter gives up.
-    if (type === "client_capacity")
-      return semaphore.capacity_source === "clients" && changes[0].to === semaphore.capacity;
+  function applies(event, index) {
+    const { type, group, changes, waiting, holder } = event;
+    if (type === "client_capacity") {
+      // A waiter's capacity applies only while that waiter is next.
+      const hasLeft = waiting && events.slice(index).some((later) => isWithdrawal(later) && later.holder === holder);
+      return !hasLeft && semaphore.capacity_source === "clients" && changes[0].to === semaphore.capacity;
+    }
     return type === "resized" || (type === "group_changed" && group === remedy.group?.group);
   }
-  const event = events.findLast((event) => applies(event) && related(event).length > 0);
+  const event = events.findLast((event, index) => applies(event, index) && related(event).length > 0);
   if (!event || now_ms - event.time_ms > RECENT_MS) return null;
+  if (missed_ms > event.time_ms) return null; // there may have been a later one
   return (
     <p>{t.lastChange(formatDuration(now_ms - event.time_ms), eventText({ ...event, changes: related(event) }))}</p>
   );

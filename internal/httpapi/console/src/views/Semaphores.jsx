@@ -3,7 +3,7 @@ import { Banner, Empty, Heading, Name, Polled, Search, Stat, Usage } from "../co
 import { Status } from "../components/Status.jsx";
 import { largest, Table } from "../components/Table.jsx";
 import { POLL_INTERVAL_MS, usePoll, useRemembered } from "../hooks.js";
-import { formatDuration, formatNumber, language, NONE, t } from "../i18n.js";
+import { formatDuration, formatMoment, formatNumber, language, NONE, t } from "../i18n.js";
 import { contains } from "../search.js";
 import * as actions from "./actions.jsx";
 
@@ -51,7 +51,7 @@ const COLUMNS = [
 /** The server reads every semaphore in the list, so a long list is updated less often. */
 const intervalAfter = ({ semaphores }) => POLL_INTERVAL_MS * Math.max(1, semaphores.length / 1000);
 
-export function Semaphores({ session, open }) {
+export function Semaphores({ session, health, open }) {
   const poll = usePoll(api.listSemaphores, intervalAfter);
   const [filter, setFilter] = useRemembered("filter", "");
   const create = actions.create(session.mode);
@@ -65,32 +65,65 @@ export function Semaphores({ session, open }) {
           )}
         </div>
       </Heading>
-      <Polled poll={poll}>{(list) => <List {...list} filter={filter.trim()} session={session} />}</Polled>
+      {health?.last_loss && <Loss {...health.last_loss} />}
+      <Polled poll={poll}>{(list) => <List {...list} filter={filter.trim()} />}</Polled>
     </>
   );
 }
 
+/** After this time, a loss of data is no longer news. */
+const LOSS_SHOWN_MS = 24 * 3_600_000;
+
+/** The server gives no counts to a user who may see only some semaphores. */
+function Loss({ time_ms, semaphores, holders = 0, unrestored }) {
+  if (Date.now() - time_ms > LOSS_SHOWN_MS) return null;
+  const sentences = [
+    t.loss.noticed(formatMoment(time_ms)),
+    semaphores ? t.loss.restored(semaphores, holders) : t.loss.restoredSome,
+    unrestored && t.loss.unrestored(unrestored),
+  ];
+  return <Banner tone={unrestored ? "danger" : "muted"}>{sentences.filter(Boolean).join(t.sentenceGap)}</Banner>;
+}
+
+const DEMO = "demo";
+const DEMO_PERMISSIONS = ["sem.create", "sem.acquire", "sem.renew", "sem.release"];
+
+/** The page must not show the password, and the shell must not keep it in its history. Only bash is sure to have -s. */
+const ASK_PASSWORD = `SEMSERVER_PASSWORD="$(bash -c 'IFS= read -rsp "Password: " p; echo >&2; printf %s "$p"')"`;
+
 const shellWord = (text) => (/^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
-/** Returns a command that runs a job on this server. */
-function firstJob({ client_address = "", client_tls, user }) {
+/** Shows a command that runs a job on this server, if the user may run it. */
+function FirstJob() {
+  const { data } = usePoll(() => api.whoamiOn(DEMO));
+  if (!data) return null;
+  const { client_address = "", client_tls, user, anonymous, permissions, some_groups } = data;
+  if (some_groups || !DEMO_PERMISSIONS.every((needed) => permissions.includes(needed))) return t.noVisibleSemaphores;
+
   // If the server listens on all interfaces, the name by which the browser has reached it is the best guess.
   const address = client_address.replace(/^(0\.0\.0\.0|\[::\])(?=:)/, location.hostname);
-  const flags = [
+  const words = [
+    !anonymous && ASK_PASSWORD,
+    "semctl run",
     address && `--addr ${shellWord(address)}`,
     client_tls && "--tls",
     user !== "default" && `--user ${shellWord(user)}`,
+    `--sem ${DEMO} --capacity 2 -- sleep 20`,
   ];
-  return `semctl run ${flags.filter(Boolean).join(" ")} --sem demo --capacity 2 -- sleep 20`;
+  return (
+    <>
+      {t.noSemaphoresHint}
+      <code>{words.filter(Boolean).join(" ")}</code>
+    </>
+  );
 }
 
-function List({ semaphores, truncated, filter, session }) {
+function List({ semaphores, truncated, filter }) {
   if (semaphores.length === 0) {
     return (
       <div class="card">
         <Empty title={t.noSemaphores}>
-          {t.noSemaphoresHint}
-          <code>{firstJob(session)}</code>
+          <FirstJob />
         </Empty>
       </div>
     );

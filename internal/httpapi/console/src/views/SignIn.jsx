@@ -3,7 +3,8 @@ import * as api from "../api.js";
 import { Banner, Heading } from "../components/basics.jsx";
 import { t } from "../i18n.js";
 
-export function SignIn({ onSession }) {
+/** onCancel is falsy if the server needs a login. */
+export function SignIn({ onSession, onCancel }) {
   const [error, setError] = useState();
 
   function submit(event) {
@@ -26,6 +27,11 @@ export function SignIn({ onSession }) {
       </label>
       {error && <Banner>{describe(error)}</Banner>}
       <button class="primary">{t.signIn}</button>
+      {onCancel && (
+        <button type="button" onClick={onCancel}>
+          {t.cancel}
+        </button>
+      )}
     </form>
   );
 }

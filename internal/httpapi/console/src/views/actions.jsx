@@ -1,7 +1,7 @@
 // The changes that a user can make. Each function returns the properties of a Dialog, and the permission they need.
 import * as api from "../api.js";
 import { Field } from "../components/Dialog.jsx";
-import { t } from "../i18n.js";
+import { formatDuration, t } from "../i18n.js";
 import { checkGroup, checkResize } from "../impact.js";
 import { visible } from "../names.js";
 import { clientName, groupName } from "../reasons.js";
@@ -16,6 +16,7 @@ import {
   parseDuration,
   parseName,
   semaphoreSettings,
+  stillKnown,
   toForm,
 } from "../settings.js";
 
@@ -91,15 +92,16 @@ export function create(mode) {
 
 export function edit(semaphore, mode, focus) {
   const settings = semaphoreSettings(mode);
-  const before = toForm(settings, semaphore);
+  const first = toForm(settings, semaphore);
   return {
     permission: "sem.resize",
     verb: t.save,
     title: t.editTitle(semaphore.name),
     hint: t.editHint,
     wide: true,
-    fields: <Inputs texts={before} focus={focus} />,
+    fields: <Inputs texts={first} focus={focus} />,
     async run(form, attempt) {
+      const before = stillKnown(first, attempt.unconfirmed);
       if (Object.keys(changes(settings, before, form)).length === 0) return;
 
       const maxLease = await serverMaxLease();
@@ -148,6 +150,11 @@ export function addGroup(semaphore) {
     ),
     async run(form, attempt) {
       const group = parseName(form.group, "group");
+
+      // The user may have cleared an input whose value has been saved.
+      const unconfirmed = attempt.unconfirmed.filter((earlier) => earlier.group.trim() === group);
+      if (unconfirmed.length > 0) return saveGroup(attempt, semaphore, group, stillKnown(empty, unconfirmed), form);
+
       const body = changes(settings, empty, form);
       if (Object.keys(body).length === 0) throw new InputError(t.noGroupSetting);
 
@@ -160,33 +167,35 @@ export function addGroup(semaphore) {
 }
 
 export function editGroup(semaphore, group, focus) {
-  const settings = GROUP_SETTINGS;
-  const before = toForm(settings, group);
-
-  // The API can remove a limit or a weight only by removing all settings. The request then sets the others again.
-  function bodyFor(texts) {
-    const reset = ["limit", "weight"].some((name) => before[name] !== "" && texts[name].trim() === "");
-    return reset ? { reset, ...changes(settings, toForm(settings, {}), texts) } : changes(settings, before, texts);
-  }
-
+  const first = toForm(GROUP_SETTINGS, group);
   return {
     permission: "sem.group",
     verb: t.save,
     title: t.editGroupTitle(groupName(group)),
     hint: withIdleNote(t.editGroupHint, semaphore),
     wide: true,
-    fields: <Inputs texts={before} placeholders={groupDefaults(semaphore)} hints={groupHints()} focus={focus} />,
-    async run(form, attempt) {
-      if (Object.keys(bodyFor(form)).length === 0) return;
-
-      await api.setGroup(attempt, semaphore.path, group.group, async (current) => {
-        const currentGroup = await api.findGroup(semaphore.path, group.group);
-        const body = bodyFor(merge(before, form, toForm(settings, currentGroup)));
-        if (!form.anyway) await checkGroup(current, group.group, body);
-        return body;
-      });
-    },
+    fields: <Inputs texts={first} placeholders={groupDefaults(semaphore)} hints={groupHints()} focus={focus} />,
+    run: (form, attempt) => saveGroup(attempt, semaphore, group.group, stillKnown(first, attempt.unconfirmed), form),
   };
+}
+
+/** Saves the inputs of a group's form that differ from before. */
+async function saveGroup(attempt, { path }, group, before, form) {
+  const settings = GROUP_SETTINGS;
+
+  // The API can remove a limit or a weight only by removing all settings. The request then sets the others again.
+  function bodyFor(texts) {
+    const reset = ["limit", "weight"].some((name) => before[name] !== "" && texts[name].trim() === "");
+    return reset ? { reset, ...changes(settings, toForm(settings, {}), texts) } : changes(settings, before, texts);
+  }
+  if (Object.keys(bodyFor(form)).length === 0) return;
+
+  await api.setGroup(attempt, path, group, async (current) => {
+    const currentGroup = await api.findGroup(path, group);
+    const body = bodyFor(merge(before, form, toForm(settings, currentGroup)));
+    if (!form.anyway) await checkGroup(current, group, body);
+    return body;
+  });
 }
 
 /** Pauses a group, or without one the whole semaphore. */
@@ -199,7 +208,10 @@ export const pause = ({ name, path }, group) => ({
   async run(form, attempt) {
     const ms = parseDuration(form.duration.trim(), "duration");
     if (ms === 0) throw new InputError(t.invalidDuration, "duration");
-    await api.pause(attempt, path, ms, group?.group);
+    const { paused_ms } = await api.pause(attempt, path, ms, group?.group);
+
+    // A pause never shortens another, such as that of an unconfirmed attempt.
+    if (paused_ms > ms) throw new InputError(t.longerPause(formatDuration(paused_ms)));
   },
 });
 

@@ -5,7 +5,7 @@ import { Badge, Card, Empty } from "../components/basics.jsx";
 import { Chart } from "../components/Chart.jsx";
 import { Table } from "../components/Table.jsx";
 import { usePoll } from "../hooks.js";
-import { formatDuration, formatMeasured, formatNumber, formatTime, language, t } from "../i18n.js";
+import { formatDuration, formatMeasured, formatMoment, formatNumber, formatTime, language, t } from "../i18n.js";
 import { quote } from "../names.js";
 import { clientName, groupName } from "../reasons.js";
 import { durationText } from "../settings.js";
@@ -132,11 +132,15 @@ function changeText({ setting, from, to }) {
   return from < 0 ? `${label} ${format(to)}` : `${label} ${format(from)} → ${format(to)}`;
 }
 
+/** Reports whether an event is the departure of a waiter that has asked for a lower capacity. */
+export const isWithdrawal = ({ waiting, changes }) => Boolean(waiting) && changes[0].to > changes[0].from;
+
 /** Says what the holder of an event has done. */
 function holderText(event) {
   const { type, holder, permits, held_ms, waiting } = event;
-  if (!holder) return undefined;
   const name = clientName(event);
+  if (isWithdrawal(event)) return t.event.capacityWithdrawn(name, event.changes[0].from);
+  if (!holder) return undefined;
   if (type === "client_capacity") return waiting ? t.event.capacityAwaited(name) : t.event.capacitySet(name);
 
   // Redis has no start time for a raw holder.
@@ -145,7 +149,7 @@ function holderText(event) {
 
 /** Describes an event, apart from its time and type. */
 export function eventText(event) {
-  const { type, holder, label, group, count, lease_reason, paused_ms, changes = [], user, inferred } = event;
+  const { type, holder, label, group, lease_reason, paused_ms, changes = [], user } = event;
   const parts = [
     holderText(event),
     lease_reason === "max_hold" && t.event.maxHold,
@@ -153,13 +157,12 @@ export function eventText(event) {
     holder && holder !== clientName(event) && t.event.holderID(holder),
     label && label !== clientName(event) && quote(label),
     type === "redis_restored" && t.event.redisRestored,
-    count > 0 && t.event.count(count),
     (group || (group === "" && holder === undefined)) && t.event.group(groupName(event)),
     paused_ms > 0 && t.event.pausedFor(formatDuration(paused_ms)),
-    ...changes.map(changeText),
+    // Another waiter may still ask for that capacity, so it need not change.
+    ...(isWithdrawal(event) ? [] : changes.map(changeText)),
     // Without ACL users, every client is the user "default", so that name says nothing.
     user && user !== "default" && t.event.by(user),
-    inferred && t.event.inferred,
   ];
   return parts.filter(Boolean).join(" · ");
 }
@@ -167,7 +170,11 @@ export function eventText(event) {
 /** Says why there are no events to show. */
 function noEventsText({ data, error }) {
   if (!data) return error?.status ? error.message : t.loading;
-  return ["off", "no_match"].includes(data.recording) ? t.eventsNotRecorded : t.noEvents;
+  if (["off", "no_match"].includes(data.recording)) return t.eventsNotRecorded;
+
+  // Beyond --metrics-limit, the events of other semaphores can push out those of this one.
+  const mayBeIncomplete = data.missed_ms || data.recording === "limit";
+  return mayBeIncomplete ? t.noEventsReceived : t.noEvents(formatMoment(data.since_ms));
 }
 
 export function Events({ history }) {
@@ -184,9 +191,10 @@ export function Events({ history }) {
     { label: t.details, kind: "full text", cell: eventText },
   ];
   const omitted = Object.entries(data?.omitted_events ?? {}).map(([type, n]) => [t.eventTypes[type] ?? type, n]);
-  const notes = [omitted.length > 0 && t.omittedEvents(omitted), data && !data.all_events && t.someEvents].filter(
-    Boolean,
-  );
+  const notes = [
+    omitted.length > 0 && t.omittedEvents(omitted),
+    data?.missed_ms && t.missedEvents(formatMoment(data.missed_ms)),
+  ].filter(Boolean);
   return (
     <Card title={t.events}>
       {events.length > 0 ? (

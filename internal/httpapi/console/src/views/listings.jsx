@@ -5,7 +5,6 @@ import { largest, Table } from "../components/Table.jsx";
 import { usePoll, useRemembered, useSettled } from "../hooks.js";
 import { formatDuration, formatNumber, NONE, t } from "../i18n.js";
 import { clientName, groupName, groupReason, hasAge, lockout, looksStuck } from "../reasons.js";
-import { contains } from "../search.js";
 import { bucketWithBurst, durationText } from "../settings.js";
 import * as actions from "./actions.jsx";
 
@@ -66,14 +65,13 @@ function Matches({ text, ...props }) {
   return <Polled poll={poll}>{(found) => <Both {...props} {...found} />}</Polled>;
 }
 
-/** Shows the listed groups whose names contain `text`. It also asks the server for a group of exactly that name. */
-function MatchingGroups({ text, groups, ...props }) {
-  const poll = usePoll(() => api.searchGroup(props.semaphore.path, text));
-  const similar = groups.filter(({ group }) => group !== text && contains(group, text));
-  const search = { text, incomplete: props.semaphore.groups > groups.length };
+function MatchingGroups({ text, ...props }) {
+  const poll = usePoll(() => api.searchGroups(props.semaphore.path, text));
   return (
     <Polled poll={poll}>
-      {(exact) => <Groups {...props} groups={[...exact.groups, ...similar]} search={search} />}
+      {({ groups, incomplete }) => (
+        <Groups {...props} groups={groups} search={{ text, incomplete: incomplete.groups }} />
+      )}
     </Polled>
   );
 }
@@ -232,7 +230,8 @@ function Groups({ semaphore, groups, search, may, button }) {
   ];
 
   const add = button(actions.addGroup(semaphore), t.addGroup);
-  if (groups.length === 0) return <Listing title={t.groups} aside={add} empty={t.noSuchGroup} rows={groups} />;
+  const empty = search?.incomplete ? t.noMatchSoFar : t.noSuchGroup;
+  if (groups.length === 0) return <Listing title={t.groups} aside={add} empty={empty} rows={groups} />;
 
   // The groups that wait come first, and then those that are locked out. The rest of the order is by name, so that rows
   // stay where they are. The exact match of a search precedes all others.
@@ -258,13 +257,10 @@ function Groups({ semaphore, groups, search, may, button }) {
 function Listing({ title, aside, empty, rows, total, search, rowKey = "holder", ...table }) {
   const truncated = search ? search.incomplete : total > rows.length;
   if (search) aside = search.incomplete ? t.someMatches(rows.length) : t.matches(rows.length);
+  if (search) empty = search.incomplete ? t.noMatchSoFar : t.noSearchMatch;
   return (
     <Card title={title} count={total} aside={aside}>
-      {rows.length ? (
-        <Table rows={rows} rowKey={rowKey} truncated={truncated} {...table} />
-      ) : (
-        <Empty>{search ? t.noSearchMatch : empty}</Empty>
-      )}
+      {rows.length ? <Table rows={rows} rowKey={rowKey} truncated={truncated} {...table} /> : <Empty>{empty}</Empty>}
     </Card>
   );
 }
