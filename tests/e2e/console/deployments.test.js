@@ -11,7 +11,7 @@ import {
 } from "./servers.js";
 
 const events = (page) => section(page, "Recent events");
-const lossNotice = (page) => page.locator("main").getByText("Redis has lost data");
+const lossNotice = (page) => page.locator("main").getByText("Redis lost data");
 
 async function startOnOneRedis(t, options) {
   const server = await startRedisMode(t, options);
@@ -62,11 +62,11 @@ for (const [deployment, start] of [
     for (const listed of await Promise.all(servers.map(listAll))) assert.deepEqual(listed, names);
 
     for (const page of pages) {
-      await says(lossNotice(page), /noticed on .* \d\d:\d\d:\d\d\..* 3 semaphores with 4 holders\.$/);
+      await says(lossNotice(page), /noticed it on .* \d\d:\d\d:\d\d\..* 3 semaphores and 4 holders\.$/);
       await shows(column(page, "Name"), names);
     }
     await pages[1].getByRole("link", { name: "db" }).click();
-    await says(events(pages[1]), /Data restored/);
+    await says(column(pages[1], "Event"), /^Data restored/);
     await button(pages[1], "Release first").click();
     await submit(pages[1], "Release");
     await shows(holders(pages[1]), ["second"]);
@@ -79,7 +79,7 @@ browserTest("a user of some semaphores learns of a loss, but not how many others
   await server.redis("FLUSHALL");
   const page = await open(server);
   await signIn(page, "outsider");
-  await says(lossNotice(page), /have put back what they had copies of\.$/);
+  await says(lossNotice(page), /restored it from their copies\.$/);
 });
 
 async function admitsIgnorance(page) {

@@ -44,7 +44,7 @@ async function confirmAndHold(page, verb, url) {
   let hold;
   const held = new Promise((resolve) => (hold = resolve));
   await page.route(url, hold, { times: 1 });
-  await confirm(page, verb);
+  await Promise.all([page.waitForRequest(url), confirm(page, verb)]); // unlike held, this has a timeout
   return held;
 }
 

@@ -107,10 +107,10 @@ export default {
   noSemaphoresHint: "Run a job, and its semaphore appears here.",
   noVisibleSemaphores: "A semaphore appears here when a client uses it, if your user may see it.",
   loss: {
-    noticed: (time) => `Redis has lost data, which this server noticed on ${time}.`,
+    noticed: (time) => `Redis lost data. This server noticed it on ${time}.`,
     restored: (semaphores, holders) =>
-      `The servers have put back what it lacked from their copies of ${count(semaphores, "semaphore")} with ${count(holders, "holder")}.`,
-    restoredSome: "The servers have put back what they had copies of.",
+      `The servers restored it from their copies, which had ${count(semaphores, "semaphore")} and ${count(holders, "holder")}.`,
+    restoredSome: "The servers restored it from their copies.",
     unrestored: (n) =>
       `The permits of ${count(n, "holder")} could not be restored. This server’s log says whom to stop.`,
   },
@@ -177,6 +177,7 @@ export default {
     budget: "Change the budget",
   },
   lastChange: (time, change) => `Last change, ${time} ago: ${change}`,
+  laterChangeMissed: "This server may have missed a later one",
   moreCauses: (n) => `The table of groups has ${count(n, "more reason")}.`,
   lostNodeWaiters: (n) => `Waiters whose node has stopped or failed: ${number(n)}.`,
   groupReason: {

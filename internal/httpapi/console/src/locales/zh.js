@@ -168,6 +168,7 @@ export default {
     budget: "调整预算",
   },
   lastChange: (time, change) => `最近一次变更（${time}前）：${change}`,
+  laterChangeMissed: "当前服务器可能遗漏了之后的变更",
   moreCauses: (n) => `分组表中还有 ${number(n)} 个原因。`,
   lostNodeWaiters: (n) => `有 ${number(n)} 个排队请求所在的节点已停止或故障。`,
   groupReason: {

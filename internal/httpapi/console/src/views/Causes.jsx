@@ -67,8 +67,6 @@ function LastChange({ history: { events, now_ms, missed_ms }, semaphore, remedie
   }
   const event = events.findLast((event, index) => applies(event, index) && related(event).length > 0);
   if (!event || now_ms - event.time_ms > RECENT_MS) return null;
-  if (missed_ms > event.time_ms) return null; // there may have been a later one
-  return (
-    <p>{t.lastChange(formatDuration(now_ms - event.time_ms), eventText({ ...event, changes: related(event) }))}</p>
-  );
+  const text = t.lastChange(formatDuration(now_ms - event.time_ms), eventText({ ...event, changes: related(event) }));
+  return <p>{missed_ms > event.time_ms ? `${text} · ${t.laterChangeMissed}` : text}</p>;
 }

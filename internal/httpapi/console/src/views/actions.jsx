@@ -210,8 +210,8 @@ export const pause = ({ name, path }, group) => ({
     if (ms === 0) throw new InputError(t.invalidDuration, "duration");
     const { paused_ms } = await api.pause(attempt, path, ms, group?.group);
 
-    // A pause never shortens another, such as that of an unconfirmed attempt.
-    if (paused_ms > ms) throw new InputError(t.longerPause(formatDuration(paused_ms)));
+    // A pause never shortens another, such as that of an unconfirmed attempt. A second more does not matter.
+    if (paused_ms > ms + 1000) throw new InputError(t.longerPause(formatDuration(paused_ms)));
   },
 });
 

@@ -13,6 +13,7 @@ import { durationText } from "../settings.js";
 const HISTORY_INTERVAL_MS = 5000;
 const MIN_SPAN_MS = 60_000;
 const RECENT_MS = 5 * 60_000;
+const SAME_RESTORE_MS = 5000;
 
 const formatCompact = new Intl.NumberFormat(language, { notation: "compact", maximumSignificantDigits: 4 }).format;
 const formatRate = new Intl.NumberFormat(language, { notation: "compact", maximumSignificantDigits: 3 }).format;
@@ -177,9 +178,17 @@ function noEventsText({ data, error }) {
   return mayBeIncomplete ? t.noEventsReceived : t.noEvents(formatMoment(data.since_ms));
 }
 
+/** Several servers can report the same restore. */
+function isRepeat({ type, time_ms }, previous) {
+  return type === "redis_restored" && previous?.type === type && time_ms - previous.time_ms < SAME_RESTORE_MS;
+}
+
 export function Events({ history }) {
   const { data, stale } = history;
-  const events = (data?.events ?? []).map((event, index) => ({ ...event, index })).reverse();
+  const events = (data?.events ?? [])
+    .map((event, index) => ({ ...event, index }))
+    .filter((event, i, all) => !isRepeat(event, all[i - 1]))
+    .reverse();
   const when = ({ time_ms }) => (
     <>
       {formatTime(time_ms)} {!stale && <span class="muted">{t.ago(formatDuration(data.now_ms - time_ms))}</span>}
