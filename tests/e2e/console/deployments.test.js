@@ -41,7 +41,7 @@ for (const [deployment, start] of [
 
   browserTest(`after a flush of ${deployment}, the list waits and then says what came back`, async (t, open) => {
     const servers = await start(t);
-    const names = ["api", "backups", "db"]; // on a Redis Cluster, they are on several masters
+    const names = ["api", "backups", "db"]; // on a Redis Cluster, they are on several masters and pages
     for (const name of names) await servers[0].acquire(name, "first", { capacity: 2 });
     await servers[1].acquire("db", "second");
     const pages = await Promise.all(servers.map((server) => open(server)));

@@ -9,6 +9,10 @@ const RETRY_DELAY_MS = 50;
 const SERVER_CACHE_MS = 1000;
 const MAX_PAGES = 10;
 const MAX_ROWS = 200;
+const MAX_SEMAPHORES = 10_000;
+
+/** On a Redis Cluster, even a list of one semaphore has this many pages. */
+const CLUSTER_PAGES = 32;
 
 let lastChange = 0;
 
@@ -111,13 +115,15 @@ export const whoamiOn = (semaphore) => request("GET", `/v1/whoami?${new URLSearc
 export async function listSemaphores() {
   const semaphores = [];
   let cursor;
-  for (let i = 0; i < MAX_PAGES; i++) {
+  let pages = 0;
+  while (semaphores.length < MAX_SEMAPHORES && pages < MAX_PAGES + CLUSTER_PAGES) {
+    pages++;
     const page = await read("/v1/semaphores", { count: 1000, ...(cursor && { cursor }) });
     semaphores.push(...page.semaphores);
     cursor = page.next_cursor;
     if (!cursor) break;
   }
-  return { semaphores, truncated: Boolean(cursor), time: Date.now() };
+  return { semaphores, pages, truncated: Boolean(cursor), time: Date.now() };
 }
 
 /**

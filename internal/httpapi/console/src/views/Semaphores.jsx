@@ -48,8 +48,8 @@ const COLUMNS = [
   },
 ];
 
-/** The server reads every semaphore in the list, so a long list is updated less often. */
-const intervalAfter = ({ semaphores }) => POLL_INTERVAL_MS * Math.max(1, semaphores.length / 1000);
+/** The server reads every semaphore, and every slot of a Redis Cluster. So a long list is updated less often. */
+const intervalAfter = ({ semaphores, pages }) => POLL_INTERVAL_MS * Math.max(1, semaphores.length / 1000, pages / 10);
 
 export function Semaphores({ session, health, open }) {
   const poll = usePoll(api.listSemaphores, intervalAfter);
