@@ -6,12 +6,21 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
+// heaviestGroups is how many groups a history names.
+const heaviestGroups = 20
+
 func (s *Server) getHistory(r *request) response {
 	if err := r.runner.Authorize("SEM.INFO", r.key()); err != nil {
 		return errorResponse(err)
 	}
 	history := s.cfg.History.Of(r.key())
-	redactEvents(&history, r.permissions(r.key()))
+	permissions := r.permissions(r.key())
+	redactEvents(&history, permissions)
+	if slices.Contains(permissions, "sem.groups") {
+		groups, complete := s.cfg.Exporter.Groups.Heaviest(r.key(), heaviestGroups)
+		history.HeaviestGroups = convertAll(groups, wire.NewGroupTally)
+		history.GroupsOverflow = !complete
+	}
 	return okResponse(history)
 }
 

@@ -25,6 +25,17 @@ func TestHistoryShowsOnlyWhatTheUserMayRead(t *testing.T) {
 	f.send("GET /v1/semaphores/s/history").want(401)
 }
 
+func TestHistoryNamesTheHeaviestGroupsOnlyWithSemGroups(t *testing.T) {
+	f := newFixture(t, users+"user summary on >s ~* +sem.info\n")
+	f.api.cfg.Exporter.Groups.Add([]semaphore.GroupTally{
+		{Key: "s", Group: "acme", Tally: semaphore.Tally{Grants: 2, Held: 1.5, Cost: 7}},
+		{Key: "t", Group: "globex", Tally: semaphore.Tally{Grants: 1}},
+	})
+
+	f.send("GET /v1/semaphores/s/history", view).want(200, `"group":"acme","grants":2,`, `"held_ms":1500,"cost":7`, "!globex")
+	f.send("GET /v1/semaphores/s/history", "Authorization: Bearer summary:s").want(200, "!acme")
+}
+
 func TestClientsCapacityNamesOnlyWhomTheUserMayList(t *testing.T) {
 	f := newFixture(t, users+"user holders on >s ~* +sem.info +sem.holders\n", func(cfg *Config) {
 		cfg.History = history.New(history.Config{Interval: time.Hour}, cfg.Exporter)

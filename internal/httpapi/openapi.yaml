@@ -774,6 +774,24 @@ components:
           description: >-
             In Redis mode, the servers send each other their events, and those messages can be lost. This is the Unix time
             up to which events may be missing. Absent if the server has seen no sign of that.
+        heaviest_groups:
+          type: array
+          items: {$ref: "#/components/schemas/GroupTally"}
+          description: >-
+            Up to 20 groups with what they have used in the last hour, by their share of the cost or of the time held.
+            Absent without sem.groups, and in Redis mode.
+        groups_overflow: {type: boolean, description: "True if the server had more groups in that hour than --metrics-limit, so that some may be missing."}
+    GroupTally:
+      type: object
+      required: [group, grants, refused, wait_timeouts, wait_ms, held_ms, cost]
+      properties:
+        group: {type: string}
+        grants: {type: number}
+        refused: {type: number, description: "Requests that got no permit, and did not wait."}
+        wait_timeouts: {type: number}
+        wait_ms: {type: number, description: "Of all waits that have ended."}
+        held_ms: {type: number, description: "Of all grants that have ended."}
+        cost: {type: number, description: "Of all grants that have ended."}
     Sample:
       type: object
       required: [time_ms, capacity, in_use, waiters, grants_per_second, cost_per_second, wait_ms]

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"math"
 	"slices"
 
 	"github.com/semserver/semserver/semaphore"
@@ -18,6 +19,33 @@ type History struct {
 	MissedMS   int64    `json:"missed_ms,omitempty"`
 
 	OmittedEvents map[string]int64 `json:"omitted_events,omitempty"` // by type
+
+	HeaviestGroups []GroupTally `json:"heaviest_groups,omitempty"`
+	GroupsOverflow bool         `json:"groups_overflow,omitempty"`
+}
+
+// GroupTally is what a group has used.
+type GroupTally struct {
+	Group        string  `json:"group"`
+	Grants       float64 `json:"grants"`
+	Refused      float64 `json:"refused"`
+	WaitTimeouts float64 `json:"wait_timeouts"`
+	WaitMS       float64 `json:"wait_ms"`
+	HeldMS       float64 `json:"held_ms"`
+	Cost         float64 `json:"cost"`
+}
+
+// NewGroupTally converts a tally.
+func NewGroupTally(t semaphore.GroupTally) GroupTally {
+	return GroupTally{
+		Group:        t.Group,
+		Grants:       t.Grants,
+		Refused:      t.Refusals,
+		WaitTimeouts: t.Timeouts,
+		WaitMS:       math.Round(t.Waited * 1000),
+		HeldMS:       math.Round(t.Held * 1000),
+		Cost:         t.Cost,
+	}
 }
 
 // The values of History.Recording.

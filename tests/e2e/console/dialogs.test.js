@@ -504,3 +504,15 @@ browserTest("a form has the limits of the server, and names the field that excee
   await confirm(page, "Save");
   await rejects(page, "Maximum lease", /shorter than the default lease/);
 });
+
+browserTest("a reset gives the capacity back to the clients", async (t, open) => {
+  const server = await startWithHolder(t);
+  await server.post("db", "resize", { capacity: 4 });
+  const page = await open(server, "/semaphores/db");
+  await button(page, "Reset capacity").click();
+  await submit(page, "Reset capacity");
+
+  await page.getByText("capacity set by the clients").waitFor();
+  await shows(button(page, "Reset capacity"), []);
+  await shows(holders(page), ["first"]);
+});

@@ -433,3 +433,13 @@ for (const [mode, start] of Object.entries({ cluster: startServer, Redis: startR
     await says(section(page, "Recent events"), /Older events left out: 15 × Lease expired/);
   });
 }
+
+browserTest("the heaviest groups include one that is idle", async (t, open) => {
+  const server = await startServer(t);
+  await server.acquire("api", "a", { capacity: 1, group: "globex", cost: 86 });
+  await server.post("api", "release", { holder: "a" });
+  const heaviest = section(await open(server, "/semaphores/api"), "Heaviest groups");
+
+  await shows(column(heaviest, "Group"), ["globex"]);
+  await shows(column(heaviest, "Cost"), ["86"]);
+});

@@ -7,7 +7,7 @@ import { averageHold } from "../reasons.js";
 import { bucketText, semaphoreSettings, toForm } from "../settings.js";
 import * as actions from "./actions.jsx";
 import { Causes } from "./Causes.jsx";
-import { Charts, Events, useHistory } from "./history.jsx";
+import { Charts, Events, HeaviestGroups, useHistory } from "./history.jsx";
 import { Clients } from "./listings.jsx";
 
 export function Semaphore({ path, session, open }) {
@@ -80,6 +80,7 @@ function Overview({ overview, stale, history, session, open }) {
         <Status semaphore={semaphore} groups={groups} />
         <div class="row end">
           {button(actions.edit(semaphore, mode), t.editSettings)}
+          {semaphore.capacity_source === "operator" && button(actions.resetCapacity(semaphore))}
           {!grouped && mode !== "redis" && button(actions.addGroup(semaphore), t.addGroup)}
           {button(actions.togglePause(semaphore))}
           {button(actions.remove(semaphore, may("sem.delete|force")))}
@@ -89,6 +90,7 @@ function Overview({ overview, stale, history, session, open }) {
       <Stats {...semaphore} time={time} />
       <Clients {...overview} listGroups={grouped} may={may} button={button} />
       <Charts history={history} name={semaphore.name} session={session} interrupted={stale} />
+      <HeaviestGroups history={history} />
       <div class="split">
         <Events history={history} />
         <Details semaphore={semaphore} mode={mode} />

@@ -117,6 +117,14 @@ export function edit(semaphore, mode, focus) {
   };
 }
 
+export const resetCapacity = ({ name, path }) => ({
+  permission: "sem.resize",
+  verb: t.resetCapacity,
+  title: t.resetCapacityTitle(name),
+  hint: t.resetCapacityHint,
+  run: (form, attempt) => api.resize(attempt, path, () => ({ reset: true })),
+});
+
 const groupDefaults = (semaphore) => ({
   limit: semaphore.group_limit > 0 ? semaphore.group_limit : t.noLimit,
   weight: 1,

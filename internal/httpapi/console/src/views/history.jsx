@@ -3,7 +3,7 @@ import { useMemo, useState } from "preact/hooks";
 import * as api from "../api.js";
 import { Badge, Card, Empty } from "../components/basics.jsx";
 import { Chart } from "../components/Chart.jsx";
-import { Table } from "../components/Table.jsx";
+import { largest, Table } from "../components/Table.jsx";
 import { usePoll } from "../hooks.js";
 import { formatDuration, formatMeasured, formatMoment, formatNumber, formatTime, language, t } from "../i18n.js";
 import { quote } from "../names.js";
@@ -107,6 +107,32 @@ function GrafanaLink({ url, name }) {
     <a class="link" href={target.href} target="_blank" rel="noreferrer">
       {t.grafana}
     </a>
+  );
+}
+
+/** The groups that have used the most in the last hour, also if they are idle now. */
+export function HeaviestGroups({ history: { data } }) {
+  if (!data?.heaviest_groups) return null;
+  const column = (label, field, format) => ({
+    label,
+    kind: "number",
+    cell: (row) => format(row[field]),
+    compare: largest((row) => row[field]),
+  });
+  const columns = [
+    { label: t.group, kind: "full text", cell: groupName },
+    column(t.grants, "grants", formatNumber),
+    column(t.refused, "refused", formatNumber),
+    column(t.timeouts, "wait_timeouts", formatNumber),
+    column(t.timeWaited, "wait_ms", formatMeasured),
+    column(t.timeHeld, "held_ms", formatMeasured),
+    column(t.cost, "cost", formatNumber),
+  ];
+  return (
+    <Card title={t.heaviestGroups}>
+      <Table columns={columns} rows={data.heaviest_groups} rowKey="group" pageSize={5} />
+      <footer>{[t.heaviestHint, data.groups_overflow && t.groupsOverflow].filter(Boolean).join(t.sentenceGap)}</footer>
+    </Card>
   );
 }
 
