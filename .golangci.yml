@@ -108,6 +108,7 @@ linters:
             - github.com/semserver/semserver/client
             - github.com/semserver/semserver/internal/resp
             - github.com/semserver/semserver/internal/secretfile
+            - github.com/semserver/semserver/internal/wakeup
             - github.com/semserver/semserver/semaphore
             - golang.org/x/sys
         semservertest: # imported by users' tests, so it gets none of our other fixtures

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 func TestLoginPrecedence(t *testing.T) {
@@ -64,7 +65,8 @@ func timeToResolve(t *testing.T, first, later time.Duration) (elapsed time.Durat
 			if count.Add(1) == 1 {
 				delay = first
 			}
-			return []netip.Addr{netip.MustParseAddr("10.0.0.1")}, sleep(ctx, delay)
+			wakeup.Sleep(ctx, delay, nil)
+			return []netip.Addr{netip.MustParseAddr("10.0.0.1")}, ctx.Err()
 		}}
 
 		// The test fails if a lookup is still running after this context has ended.

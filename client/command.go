@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 const (
@@ -87,7 +88,7 @@ func (f *failover) exec(ctx context.Context, class class, effect effect, command
 
 		// Pause only before a retry on the same connection. Reconnecting has its own backoff.
 		if conn.ctx.Err() == nil {
-			_ = sleep(ctx, retryDelay) // the loop checks ctx
+			wakeup.Sleep(ctx, retryDelay, nil) // the loop checks ctx
 		}
 	}
 	return result, context.Cause(ctx)
@@ -168,8 +169,8 @@ func (c *Client) WithConn(ctx context.Context, options ConnOptions, f func(net.C
 		if outage || unsafeToRepeat {
 			return finalError(search.summary(), unsafeToRepeat)
 		}
-		if err := sleep(ctx, search.backoff()); err != nil {
-			return err
+		if !wakeup.Sleep(ctx, search.backoff(), nil) {
+			return context.Cause(ctx)
 		}
 	}
 	return ErrClosed

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 const (
@@ -129,7 +130,7 @@ func (f *failover) serve(index int, socket *resp.Conn, target string) *search {
 
 // pause sleeps for d. A new request cuts it short, but not below minBackoff.
 func (f *failover) pause(d time.Duration) {
-	if err := sleep(f.ctx, min(d, minBackoff)); err != nil {
+	if !wakeup.Sleep(f.ctx, min(d, minBackoff), nil) {
 		return
 	}
 	select {
@@ -164,7 +165,7 @@ func (f *failover) connection(ctx context.Context) (*connection, error) {
 	if state.connected() {
 		return state.conn, nil
 	}
-	notify(f.demand)
+	wakeup.Notify(f.demand)
 
 	// During an outage, the notification above triggers another attempt to connect. Wait briefly for its result,
 	// because a server may be back.
@@ -355,14 +356,4 @@ func wrapAll(kind error, causes []error) error {
 // mayFailOpen reports whether err is an outage that lets FailOpen start work without a permit.
 func mayFailOpen(err error) bool {
 	return errors.Is(err, ErrUnavailable) && !forbidsFailOpen(err)
-}
-
-// sleep waits for d. It returns an error if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 // ResizeIfUnchanged is like [Client.Resize], for a change that depends on the current settings. It changes the semaphore
@@ -114,8 +116,8 @@ func reviseChain(ctx context.Context, c *Client, name string, commands [][]any) 
 		}
 
 		// With equal pauses, concurrent callers would collide again, and only one of them would succeed in each round.
-		if err := sleep(ctx, rand.N(retryDelay)); err != nil {
-			return nil, finalError(err, uncertain)
+		if !wakeup.Sleep(ctx, rand.N(retryDelay), nil) {
+			return nil, finalError(context.Cause(ctx), uncertain)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -127,7 +128,7 @@ func (ws *waits) add(w *wait) {
 
 	// There is no connection. If an outage is already declared, do not fail the wait at once. Give the failover
 	// outageGrace to find out whether a server is back.
-	notify(ws.demand)
+	wakeup.Notify(ws.demand)
 	switch {
 	case errors.Is(ws.outage, ErrClosed):
 		ws.giveUpUnsent()

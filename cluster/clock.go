@@ -70,14 +70,6 @@ func repeat(ctx context.Context, wake <-chan struct{}, step func() (pause time.D
 	}
 }
 
-// signal wakes the receiver of a channel with capacity 1. It does not block.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // every calls f once per interval until ctx is canceled.
 func every(ctx context.Context, interval time.Duration, f func()) {
 	ticker := time.NewTicker(interval)

@@ -18,6 +18,7 @@ import (
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/cluster/internal/transport"
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -257,7 +258,7 @@ func (n *Node) watchRaft(ctx context.Context) {
 		// The first pass covers the changes since Raft has started.
 		n.proposer.wake()
 		n.forwarder.LeaderChanged()
-		signal(n.raftChanged)
+		wakeup.Notify(n.raftChanged)
 
 		select {
 		case <-ctx.Done():

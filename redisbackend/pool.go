@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
-	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/redisbackend/internal/upkeep"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -164,7 +164,7 @@ func (p *pool) each(visit func(*worker)) {
 // run drives deadlines, retries and heartbeats, and removes idle workers. When ctx is done, it fails all requests.
 func (p *pool) run(ctx context.Context) {
 	var elapsed time.Duration
-	for timing.Sleep(ctx, tickInterval, nil) {
+	for wakeup.Sleep(ctx, tickInterval, nil) {
 		elapsed += tickInterval
 		heartbeat := elapsed%heartbeatInterval == 0
 		now := time.Now()
@@ -195,7 +195,7 @@ func (p *pool) drain(ctx context.Context) {
 				busy = true
 			}
 		})
-		if !busy || !timing.Sleep(ctx, drainInterval, nil) {
+		if !busy || !wakeup.Sleep(ctx, drainInterval, nil) {
 			return
 		}
 	}

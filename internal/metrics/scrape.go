@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -55,10 +56,7 @@ func (e *Exporter) Scrape() Snapshot {
 
 	// The read runs in ReadBackend, because Backend.Do cannot be canceled.
 	read := e.nextRead.Load()
-	select {
-	case read.wanted <- struct{}{}:
-	default: // another scrape has asked already
-	}
+	wakeup.Notify(read.wanted)
 
 	select {
 	case <-read.done:

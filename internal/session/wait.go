@@ -7,6 +7,7 @@ import (
 
 	"github.com/semserver/semserver/internal/bufferlimit"
 	"github.com/semserver/semserver/internal/command"
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -239,10 +240,7 @@ func (s *Session) DiscardWaits() {
 
 // wake makes the session's goroutine look at its waits, whether it is blocked here or in the port.
 func (s *Session) wake() {
-	select {
-	case s.woken <- struct{}{}:
-	default:
-	}
+	wakeup.Notify(s.woken)
 	s.client.Wake()
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 const (
@@ -67,13 +68,13 @@ func NewClient(cfg ClientConfig) *Client {
 }
 
 // LeaderChanged makes the client look up the leader again. It does not block.
-func (c *Client) LeaderChanged() { signal(c.newLeader) }
+func (c *Client) LeaderChanged() { wakeup.Notify(c.newLeader) }
 
 // Connected reports whether the client has a stream to the leader.
 func (c *Client) Connected() bool { return c.connected.Load() }
 
 // Wake makes the client call Batches.Take. It does not block.
-func (c *Client) Wake() { signal(c.wake) }
+func (c *Client) Wake() { wakeup.Notify(c.wake) }
 
 // Leave tells the leader that this process is shutting down, so that the leader disconnects it in the state machine.
 // The stream stays open, and batches are still forwarded.
@@ -87,7 +88,7 @@ func (c *Client) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		id, address := c.cfg.Leader()
 		if id == "" || id == c.cfg.NodeID {
-			c.sleepUntilLeaderChanged(ctx, c.cfg.LeaderTimeout)
+			wakeup.Sleep(ctx, c.cfg.LeaderTimeout, c.newLeader)
 			continue
 		}
 
@@ -108,7 +109,7 @@ func (c *Client) awaitLeaderChange(ctx context.Context, id, address string) {
 		currentID, currentAddress := c.cfg.Leader()
 		if currentID == id && currentAddress == address {
 			giveUp = time.Time{}
-			c.sleepUntilLeaderChanged(ctx, c.cfg.LeaderTimeout)
+			wakeup.Sleep(ctx, c.cfg.LeaderTimeout, c.newLeader)
 			continue
 		}
 		if currentID != "" {
@@ -121,16 +122,7 @@ func (c *Client) awaitLeaderChange(ctx context.Context, id, address string) {
 		if !time.Now().Before(giveUp) {
 			return
 		}
-		c.sleepUntilLeaderChanged(ctx, time.Until(giveUp))
-	}
-}
-
-// sleepUntilLeaderChanged returns when LeaderChanged is called, or after a timeout.
-func (c *Client) sleepUntilLeaderChanged(ctx context.Context, timeout time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-c.newLeader:
-	case <-time.After(timeout):
+		wakeup.Sleep(ctx, time.Until(giveUp), c.newLeader)
 	}
 }
 
@@ -151,7 +143,7 @@ func (c *Client) follow(ctx context.Context, id, address string) {
 			}
 			pause = min(2*pause, maxRetryPause)
 		}
-		sleep(ctx, pause)
+		wakeup.Sleep(ctx, pause, nil)
 	}
 }
 
@@ -252,12 +244,5 @@ func (c *Client) deliver(kind frameKind, body []byte) error {
 		return nil
 	default:
 		return errMalformed
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }

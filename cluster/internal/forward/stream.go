@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 const (
@@ -88,7 +90,7 @@ func (s *stream) flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.unsent) > 0 {
-		signal(s.wake)
+		wakeup.Notify(s.wake)
 	}
 }
 
@@ -144,12 +146,4 @@ func (s *stream) abort() {
 func (s *stream) close() {
 	s.abort()
 	s.wg.Wait()
-}
-
-// signal wakes the receiver of a channel with capacity 1.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 // Manager manages the cluster membership of one node. It is safe for concurrent use.
@@ -155,8 +157,5 @@ func (m *Manager) running() bool { return m.ctx.Err() == nil && m.self.stopError
 
 // sleepJittered waits for d ± 50%, so that nodes do not act in lockstep. It returns early if ctx ends.
 func sleepJittered(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d/2 + rand.N(d)):
-	}
+	wakeup.Sleep(ctx, d/2+rand.N(d), nil)
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/redisbackend/internal/timing"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 // lookupInterval is how often go-redis is made to ask for the master's address.
@@ -35,7 +35,7 @@ func (c *Client) openSentinel() {
 	// after that Sentinel died. Looking up the master regularly prevents that.
 	dial := hook.DialHook(rdb.Options().Dialer)
 	c.wg.Go(func() {
-		for timing.Sleep(c.ctx, lookupInterval, nil) {
+		for wakeup.Sleep(c.ctx, lookupInterval, nil) {
 			_, _ = dial(c.ctx, lookupOnly, "") // the health check reports errors
 		}
 	})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/redisbackend/internal/timing"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 // errOvertaken is an unknown outcome: the call has run, but the restore that has begun since does not know of it.
@@ -169,7 +169,7 @@ func (r *RollCall) Answer(ctx context.Context, command GateCommand) error {
 	if m.ctx.Err() != nil {
 		return nil
 	}
-	defer timing.Notify(m.recheck) // the gate may be open now, or another roll call may have begun
+	defer wakeup.Notify(m.recheck) // the gate may be open now, or another roll call may have begun
 
 	w, err := m.usableWatermark()
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/redisbackend/internal/script"
-	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -101,7 +101,7 @@ func (r *Replenisher) readWindow(ctx context.Context, name string) (missing []in
 		}
 		missing = append(missing, reading.Missing)
 
-		if !timing.Sleep(ctx, window/readingsPerWindow, nil) {
+		if !wakeup.Sleep(ctx, window/readingsPerWindow, nil) {
 			return nil, 0, ctx.Err()
 		}
 	}

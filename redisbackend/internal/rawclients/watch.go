@@ -7,8 +7,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/redisbackend/internal/script"
-	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -47,7 +47,7 @@ func (r *Replenisher) awaitGrace(ctx context.Context, tx *redis.Tx, name string)
 	}
 
 	for step := 1; step <= graceSteps; step++ {
-		if !timing.Sleep(ctx, r.Grace/graceSteps, nil) {
+		if !wakeup.Sleep(ctx, r.Grace/graceSteps, nil) {
 			return ctx.Err() // tx has its connection already, so it would ignore the cancellation
 		}
 		if step == graceSteps {

@@ -1,11 +1,8 @@
-// Package timing has the durations on which the safety of Redis mode depends, and the two helpers with which its
-// background tasks wait. The Lua library gets its durations from here too; see package script.
+// Package timing has the durations on which the safety of Redis mode depends. The Lua library gets its durations
+// from here too; see package script.
 package timing
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // How soon a server hears from Redis.
 const (
@@ -50,21 +47,3 @@ const (
 	MinEnded = 30 * time.Second
 	MaxEnded = 10 * time.Minute
 )
-
-// Sleep waits for d, or until wake is notified. wake may be nil. It returns false if ctx is done.
-func Sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	select {
-	case <-ctx.Done():
-	case <-wake:
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
-}
-
-// Notify signals a channel of capacity 1 without blocking.
-func Notify(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}

@@ -10,11 +10,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/mirror"
 	"github.com/semserver/semserver/redisbackend/internal/script"
-	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -173,7 +173,7 @@ func (k *Keeper) parse(name string, call *script.Call, watermark *conn.Watermark
 	reply, err := script.ParseReply(texts, call.Ops)
 	if errors.Is(err, script.ErrLost) && call.Revision != script.LostRevision {
 		k.mirror.Mark(name)
-		timing.Notify(k.restoreNow)
+		wakeup.Notify(k.restoreNow)
 	}
 	if err != nil {
 		return nil, err
@@ -231,7 +231,7 @@ func (k *Keeper) LostWrites() int64 { return k.losses.Load() }
 // await polls until isOver returns true, or ctx is done.
 func await(ctx context.Context, isOver func() bool) {
 	for !isOver() {
-		if !timing.Sleep(ctx, pollInterval, nil) {
+		if !wakeup.Sleep(ctx, pollInterval, nil) {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/redisbackend/internal/timing"
@@ -101,7 +102,7 @@ func (k *Keeper) join(ctx context.Context, check *conn.Check, origin origin) err
 		join.Stamp = k.mirror.MarkAll(func(name string) bool { return check.Owns(k.layout.Permits(name)) })
 		return func(watermark string, known int64) []any { return k.Caller.Join(watermark, known, join) }
 	})
-	timing.Notify(k.restoreNow)
+	wakeup.Notify(k.restoreNow)
 	if err != nil {
 		return err
 	}
@@ -114,7 +115,7 @@ func (k *Keeper) join(ctx context.Context, check *conn.Check, origin origin) err
 		k.sharer.announceRollCall()
 	}
 	if origin == otherData {
-		timing.Notify(k.walkNow)
+		wakeup.Notify(k.walkNow)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/mirror"
 	"github.com/semserver/semserver/redisbackend/internal/script"
@@ -63,8 +64,8 @@ func newSharer(cfg Config, client *conn.Client, m *mirror.Mirror, walkNow chan<-
 func (s *sharer) run(ctx context.Context) {
 	for {
 		s.send(ctx)
-		timing.Sleep(ctx, timing.Share, nil)
-		if !timing.Sleep(ctx, timing.Beat-timing.Share, s.sendNow) {
+		wakeup.Sleep(ctx, timing.Share, nil)
+		if !wakeup.Sleep(ctx, timing.Beat-timing.Share, s.sendNow) {
 			return
 		}
 	}
@@ -75,7 +76,7 @@ func (s *sharer) addJournal(name string, j *script.Journal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.roster.isAlone() && s.outbox.Add(name, j) {
-		timing.Notify(s.sendNow)
+		wakeup.Notify(s.sendNow)
 	}
 }
 
@@ -90,7 +91,7 @@ func (s *sharer) addEvent(e event) {
 		return
 	}
 	s.next.Events = append(s.next.Events, e)
-	timing.Notify(s.sendNow)
+	wakeup.Notify(s.sendNow)
 }
 
 func (s *sharer) report(e event) {
@@ -107,7 +108,7 @@ func (s *sharer) announceRollCall() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.next.HasJoined = true
-	timing.Notify(s.sendNow)
+	wakeup.Notify(s.sendNow)
 }
 
 // ask asks the other servers for their copies of semaphores. hasAnswers reports whether the mirror has them all.
@@ -117,7 +118,7 @@ func (s *sharer) ask(names []string) (hasAnswers func() bool) {
 	s.asked++
 	number := s.asked
 	s.next.Question = question{Number: number, Names: names}
-	timing.Notify(s.sendNow)
+	wakeup.Notify(s.sendNow)
 
 	return func() bool {
 		s.mu.Lock()
@@ -133,7 +134,7 @@ func (s *sharer) greet(ctx context.Context) {
 	await(ctx, func() bool {
 		_, hearsItself := s.peers()
 		if !hearsItself {
-			timing.Notify(s.sendNow) // the subscription may have come after the last message
+			wakeup.Notify(s.sendNow) // the subscription may have come after the last message
 		}
 		return hearsItself
 	})
@@ -280,7 +281,7 @@ func (s *sharer) noteSender(sender string, m message) {
 	defer s.mu.Unlock()
 	isNew, hasGap := s.roster.hear(sender, m.Number, m.Answers[s.Caller.ID])
 	if hasGap {
-		timing.Notify(s.walkNow)
+		wakeup.Notify(s.walkNow)
 	}
 
 	// Nobody expects a server to know the events from before its start.
@@ -300,6 +301,6 @@ func (s *sharer) noteSender(sender string, m message) {
 		s.questions[sender] = m.Question
 	}
 	if isNew || m.Question.Number != 0 {
-		timing.Notify(s.sendNow)
+		wakeup.Notify(s.sendNow)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/redisbackend/internal/timing"
@@ -46,7 +47,7 @@ func (k *Keeper) runWalks(ctx context.Context) {
 		} else if err != nil {
 			delay = min(delay, timing.HealthCheck) // the copy may still lack what a missing message had
 		}
-		if !timing.Sleep(ctx, delay, k.walkNow) {
+		if !wakeup.Sleep(ctx, delay, k.walkNow) {
 			return
 		}
 	}
@@ -56,7 +57,7 @@ func (k *Keeper) runWalks(ctx context.Context) {
 // no permit until a call has filled the List again.
 func (k *Keeper) walkAfterRestore() {
 	k.hasRestored.Store(true)
-	timing.Notify(k.walkNow)
+	wakeup.Notify(k.walkNow)
 }
 
 // readAll is the first walk. Until it has ended, the server protects little. So it makes no pauses.
@@ -135,7 +136,7 @@ func (k *Keeper) walk(ctx context.Context, reconciles bool, pause time.Duration)
 				return err
 			}
 		}
-		timing.Sleep(ctx, pagePause, nil)
+		wakeup.Sleep(ctx, pagePause, nil)
 	}
 
 	// A call finds out whether such a semaphore was deleted, has lost its keys, or must only be registered again.
