@@ -3,6 +3,7 @@ package metrics
 import (
 	"cmp"
 	"hash/maphash"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -39,10 +40,11 @@ type GroupTable struct {
 	overflow   semaphore.Tally
 	overflowAt time.Time // when overflow last grew
 
-	// The groups that share a slot wear each other's weight down, so that only a frequent one gains any (Boyer and Moore's
+	// The groups that share a slot wear each other's count down, so that only a frequent one keeps it (Boyer and Moore's
 	// majority vote). That takes constant time and no names.
 	candidates [candidateSlots]candidate
-	toBeat     int64 // the weight of the lightest row, when it was last looked for
+	all        weight // of all groups together
+	toBeat     weight // of the lightest row, when it was last looked for
 	halvedAt   time.Time
 	replaced   replacementQuota
 }
@@ -52,12 +54,28 @@ type groupID uint64
 
 type candidate struct {
 	id     groupID
-	weight int64
+	weight weight
+}
+
+// weight has the three ways in which a group can be heavy. It is halved after each halfLife.
+type weight struct{ tallies, cost, held float64 }
+
+func weightOf(t *semaphore.Tally) weight { return weight{tallies: 1, cost: t.Cost, held: t.Held} }
+
+func (w weight) plus(other weight) weight {
+	return weight{w.tallies + other.tallies, w.cost + other.cost, w.held + other.held}
+}
+
+func (w weight) half() weight { return weight{w.tallies / 2, w.cost / 2, w.held / 2} }
+
+// shareOf returns the largest of the three parts that w has of all.
+func (w weight) shareOf(all weight) float64 {
+	return max(w.tallies/cmp.Or(all.tallies, 1), w.cost/cmp.Or(all.cost, 1), w.held/cmp.Or(all.held, 1))
 }
 
 type groupRow struct {
 	total  semaphore.GroupTally // since the row was added
-	weight int64                // the number of its tallies, halved after each halfLife
+	weight weight
 
 	// recent[n%recentSpans] has span number n, for the recentSpans up to lastSpan.
 	recent   [recentSpans]semaphore.Tally
@@ -89,6 +107,7 @@ func (t *GroupTable) Add(tallies []semaphore.GroupTally) {
 		if row == nil && !t.matches(used.Key) {
 			continue
 		}
+		t.all = t.all.plus(weightOf(&used.Tally))
 		if row == nil {
 			row = t.admit(id, used, now)
 		}
@@ -98,7 +117,7 @@ func (t *GroupTable) Add(tallies []semaphore.GroupTally) {
 			continue
 		}
 
-		row.weight++
+		row.weight = row.weight.plus(weightOf(&used.Tally))
 		row.total.Add(&used.Tally)
 		row.advance(span)
 		row.recent[span%recentSpans].Add(&used.Tally)
@@ -108,49 +127,46 @@ func (t *GroupTable) Add(tallies []semaphore.GroupTally) {
 // admit returns a new row for a group, or nil if it gets none.
 func (t *GroupTable) admit(id groupID, used *semaphore.GroupTally, now time.Time) *groupRow {
 	c := &t.candidates[id%candidateSlots]
-	switch {
-	case c.id == id:
-		c.weight++
-	case c.weight > 1:
-		c.weight--
-	default:
-		*c = candidate{id: id, weight: 1}
+	var earlier weight
+	if c.id == id {
+		earlier = c.weight
 	}
+	current := earlier.plus(weightOf(&used.Tally))
 
-	if len(t.rows) == t.limit && (c.id != id || !t.makeRoomFor(c.weight, now)) {
+	if len(t.rows) == t.limit && !t.makeRoomFor(current, now) {
+		if c.id == id || c.weight.tallies <= 1 {
+			*c = candidate{id, current}
+		} else {
+			c.weight.tallies--
+		}
 		return nil
 	}
-	row := &groupRow{total: semaphore.GroupTally{Key: strings.Clone(used.Key), Group: strings.Clone(used.Group)}}
+
 	if c.id == id {
-		row.weight = c.weight
 		*c = candidate{}
 	}
+	row := &groupRow{total: semaphore.GroupTally{Key: strings.Clone(used.Key), Group: strings.Clone(used.Group)}, weight: earlier}
 	t.rows[id] = row
 	return row
 }
 
 // makeRoomFor removes the lightest row if a candidate of this weight may replace it, and reports whether it has.
-func (t *GroupTable) makeRoomFor(weight int64, now time.Time) bool {
-	if weight <= 2*t.toBeat || t.replaced.left(now) == 0 {
+func (t *GroupTable) makeRoomFor(w weight, now time.Time) bool {
+	share := w.shareOf(t.all)
+	if share <= 2*t.toBeat.shareOf(t.all) || t.replaced.left(now) == 0 {
 		return false
 	}
 
-	// A customer with few requests can still be heavy, by their cost or their length.
-	var sum semaphore.Tally
-	for _, row := range t.rows {
-		sum.Add(&row.total.Tally)
-	}
 	var lightest groupID
-	t.toBeat = weight
+	lowest := math.Inf(1)
 	for id, row := range t.rows {
-		isHeavy := share(&row.total.Tally, &sum)*float64(len(t.rows)) > 2
-		if !isHeavy && row.weight < t.toBeat {
+		if rowShare := row.weight.shareOf(t.all); rowShare < lowest {
 			lightest = id
-			t.toBeat = row.weight
+			lowest = rowShare
 		}
 	}
-
-	if weight <= 2*t.toBeat {
+	t.toBeat = t.rows[lightest].weight
+	if share <= 2*lowest {
 		return false
 	}
 	delete(t.rows, lightest)
@@ -160,18 +176,14 @@ func (t *GroupTable) makeRoomFor(weight int64, now time.Time) bool {
 
 func (t *GroupTable) halve(now time.Time) {
 	t.halvedAt = now
-	t.toBeat /= 2
+	t.all = t.all.half()
+	t.toBeat = t.toBeat.half()
 	for _, row := range t.rows {
-		row.weight /= 2
+		row.weight = row.weight.half()
 	}
 	for i := range t.candidates {
-		t.candidates[i].weight /= 2
+		t.candidates[i].weight = t.candidates[i].weight.half()
 	}
-}
-
-// share returns the part that a group has of the cost or of the time held, whichever is larger.
-func share(group, all *semaphore.Tally) float64 {
-	return max(group.Cost/cmp.Or(all.Cost, 1), group.Held/cmp.Or(all.Held, 1))
 }
 
 func spanAt(now time.Time) int64 { return now.UnixNano() / int64(recentSpan) }
@@ -207,8 +219,11 @@ func (t *GroupTable) Heaviest(key string, n int) (groups []semaphore.GroupTally,
 		}
 	}
 
+	share := func(g semaphore.GroupTally) float64 {
+		return weight{cost: g.Cost, held: g.Held}.shareOf(weightOf(&sum))
+	}
 	slices.SortFunc(groups, func(a, b semaphore.GroupTally) int {
-		return cmp.Or(cmp.Compare(share(&b.Tally, &sum), share(&a.Tally, &sum)), cmp.Compare(a.Group, b.Group))
+		return cmp.Or(cmp.Compare(share(b), share(a)), cmp.Compare(a.Group, b.Group))
 	})
 	return groups[:min(n, len(groups))], now.Sub(t.overflowAt) > time.Hour
 }

@@ -58,6 +58,19 @@ func TestFrequentGroupReplacesALightOneDuringAFlood(t *testing.T) {
 	}
 }
 
+func TestOneCostlyGrantReplacesALightGroup(t *testing.T) {
+	table := newGroupTable(3, everyKey)
+	use(table, "frequent", 1000, 1)
+	for i := range 10_000 {
+		use(table, fmt.Sprint(i), 1, 1)
+	}
+	use(table, "nightly", 1, 5000)
+
+	if got := grantsByLabel(table); len(got) != 4 || got["nightly"] != 1 || got["frequent"] != 1000 {
+		t.Errorf("got %v, want the nightly and the frequent group among three", got)
+	}
+}
+
 func TestHeaviestGroupsAreThoseOfTheLastHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := newGroupTable(10, everyKey)
