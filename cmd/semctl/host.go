@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 // generatedID matches HOST-PID-RANDOM, with the random endings of our clients: Go and semctl, Python and Java, and TypeScript.
@@ -117,11 +117,16 @@ func (opts *hostRelease) run(ctx context.Context, c *client.Client, out *printer
 		return nil
 	}
 
-	if !opts.confirm.yes && isTerminal(os.Stdin) {
-		out.note("semctl cannot know that " + termtext.Quote(opts.host) + " is dead. Switch it off first, or its jobs work on without permits.")
-	}
-	if err := opts.confirm.ask(ctx, fmt.Sprintf("release %d grants of host %s", len(grants), termtext.Quote(opts.host))); err != nil {
+	renewalsDue := time.Now().Add(renewalDelay(grants))
+	out.note("semctl cannot know that " + termtext.Quote(opts.host) + " is dead. Switch it off first, or its jobs work on without permits.")
+	if err := opts.confirm.ask(ctx, fmt.Sprintf("release these grants of host %s (%d)", termtext.Quote(opts.host), len(grants))); err != nil {
 		return err
+	}
+	if delay := time.Until(renewalsDue); delay > 0 {
+		out.note("waiting " + termtext.FormatDuration(delay.Round(time.Second)) + " to see whether it renews a lease")
+		if !wakeup.Sleep(ctx, delay, nil) {
+			return context.Cause(ctx)
+		}
 	}
 	if err := opts.checkStillSilent(ctx, c, listed); err != nil {
 		return fmt.Errorf("%w; nothing was released", err)
@@ -129,17 +134,30 @@ func (opts *hostRelease) run(ctx context.Context, c *client.Client, out *printer
 	return releaseAll(ctx, c, out, grants)
 }
 
+// renewalDelay returns how soon a live host would renew those of its leases that are worth waiting for. Our clients renew
+// after a third of a lease, and so within a third of what remains.
+func renewalDelay(grants []grant) (delay time.Duration) {
+	const longestLease = 90 * time.Second // the longest of the server's defaults
+	const slack = 2 * time.Second
+	for _, g := range grants {
+		if g.Remaining <= longestLease {
+			delay = max(delay, g.Remaining/3+slack)
+		}
+	}
+	return delay
+}
+
 // choose returns the grants to release, and names the others.
 func (opts *hostRelease) choose(out *printer, listed []grant) (chosen []grant) {
 	for _, g := range listed {
 		var reason, text string
 		switch {
+		case g.Remaining == client.Forever && !opts.persistent:
+			reason = "persist"
+			text = "it has no lease, and may guard a reboot; see --include-persist"
 		case hostOf(g.Holder) != opts.host || g.Token == 0:
 			reason = "unknown_host"
 			text = "its ID does not prove its host; release it by name"
-		case g.Remaining == client.Forever && !opts.persistent:
-			reason = "persist"
-			text = "it has no lease, and may guard a reboot; add --include-persist"
 		default:
 			chosen = append(chosen, g)
 			continue

@@ -36,7 +36,8 @@ forced release. If the permit is your own, pass --own.
 With --host in place of NAME and HOLDER, semctl shows the grants of that host on
 all semaphores, asks, and releases them. It cannot know that the host is dead,
 so switch it off first. It releases only holders whose ID semctl or one of the
-libraries has generated, and none if one of them renews its lease meanwhile.`,
+libraries has generated. It first waits until leases of up to 90s are due for
+renewal, and releases nothing if one is renewed.`,
 		Example: `  # Free the permit of a machine that is gone
   semctl release reboot host-7
 

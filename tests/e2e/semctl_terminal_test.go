@@ -114,8 +114,8 @@ func TestSemctlCtrlCEndsTheScriptToo(t *testing.T) {
 		"semctl has the terminal":  {"bash", "semctl run --sem free --capacity 1" + sleeper + " </dev/null", "began"},
 		"in the queue":             {"bash", "semctl run --sem jobs -- true", "position 1"},
 		"waiting for a leftover":   {"bash", "semctl run --sem free --capacity 1 -- sh -c 'sleep 300 &'", "waiting for process"},
-		"just after the command": {"bash", `semctl run --sem free --capacity 1 -- sh -c 'sleep 300 & (sleep 0.2; echo began) &'`, "began"},
-		"in the grace period": {"bash", `semctl run --sem free --capacity 1 -- sh -c 'trap "" TERM; sleep 300 & exit 3'`, "stopping"},
+		"just after the command":   {"bash", `semctl run --sem free --capacity 1 -- sh -c 'sleep 300 & (sleep 0.2; echo began) &'`, "began"},
+		"in the grace period":      {"bash", `semctl run --sem free --capacity 1 -- sh -c 'trap "" TERM; sleep 300 & exit 3'`, "stopping"},
 		"another command":          {"bash", "semctl delete jobs", "Really delete"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -164,7 +164,7 @@ func TestSemctlReleasesNothingOfAHostThatRenews(t *testing.T) {
 		for _, renews := range []bool{true, false} {
 			term := s.shell()
 			term.Enter("semctl release --host batch-1")
-			term.Await(silent, "Switch it off first", "Really release 2 grants of host batch-1? [y/N]")
+			term.Await(silent, "Switch it off first", "Really release these grants of host batch-1 (2)? [y/N]")
 			want := "2 of 2 grants released"
 			if renews {
 				s.do("SEM.RENEW", "b", renewing)
