@@ -28,7 +28,7 @@ const (
 	VersionOnlyGroups = 2
 	// VersionChained: a SetGroup may have the field Chained.
 	VersionChained = 3
-	// VersionReset: a Resize may have the field Reset, and it, a SetGroup and a Pause may have a Template.
+	// VersionReset: a Resize may have the field Reset. A Resize, a SetGroup and a Pause may have a Template.
 	VersionReset = 4
 )
 

@@ -140,7 +140,7 @@ func logReset(ctx context.Context, c *client.Client, out *printer, name string) 
 	}
 	text := "the capacity is that of the template again"
 	if info.CapacitySource == client.CapacityFromClients {
-		text = fmt.Sprintf("the clients set the capacity again; it stays at %d until a request brings another", info.Capacity)
+		text = fmt.Sprintf("the clients set the capacity again; it stays at %d until a request with another gets a permit", info.Capacity)
 	}
 	out.log(object{{"event", "reset"}, {"capacity_source", string(info.CapacitySource)}}, text)
 }
