@@ -105,3 +105,11 @@ type GroupTally struct {
 	Group string
 	Tally
 }
+
+// Loss describes a restore after Redis has lost data.
+type Loss struct {
+	Time       time.Time
+	Semaphores int
+	Holders    int
+	Unrestored int // grants whose permits others had taken
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/internal/httpapi"
+	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
@@ -83,7 +84,7 @@ func (a *app) trouble() httpapi.Trouble {
 	trouble := httpapi.Trouble{OutOfMemory: a.backend.OutOfMemory()}
 	if engine, ok := a.backend.(*redisbackend.Engine); ok {
 		trouble.Restoring = engine.Restoring()
-		trouble.LastLoss = engine.LastLoss()
+		trouble.LastLoss = wire.NewLoss(engine.LastLoss())
 	}
 	return trouble
 }

@@ -65,6 +65,14 @@ type Loss struct {
 	Unrestored int   `json:"unrestored,omitempty"`
 }
 
+// NewLoss returns nil for nil.
+func NewLoss(l *semaphore.Loss) *Loss {
+	if l == nil {
+		return nil
+	}
+	return &Loss{TimeMS: l.Time.UnixMilli(), Semaphores: l.Semaphores, Holders: l.Holders, Unrestored: l.Unrestored}
+}
+
 // Sample is the state of a semaphore at one time.
 type Sample struct {
 	TimeMS          int64    `json:"time_ms"`

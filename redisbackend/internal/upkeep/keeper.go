@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/internal/wakeup"
-	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/mirror"
 	"github.com/semserver/semserver/redisbackend/internal/script"
@@ -74,7 +73,7 @@ type Replenisher interface {
 // A Keeper is the upkeep of one server. It is safe for concurrent use.
 type Keeper struct {
 	Config
-	LastLoss atomic.Pointer[wire.Loss] // nil until the first restore of lost writes
+	LastLoss atomic.Pointer[semaphore.Loss] // nil until the first restore of lost writes
 
 	layout *script.Layout
 	mirror mirror.Mirror

@@ -10,7 +10,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/redisbackend/internal/mirror"
 	"github.com/semserver/semserver/redisbackend/internal/script"
@@ -81,7 +80,7 @@ func (k *Keeper) reportRestore(t tally) {
 	// The tally lacks what other servers have restored first, but the copy has it all.
 	if t.isLoss && k.isWhole.Load() {
 		semaphores, holders := k.mirror.Count()
-		k.LastLoss.Store(&wire.Loss{TimeMS: t.began.UnixMilli(), Semaphores: semaphores, Holders: holders, Unrestored: t.unrestored})
+		k.LastLoss.Store(&semaphore.Loss{Time: t.began, Semaphores: semaphores, Holders: holders, Unrestored: t.unrestored})
 	}
 }
 
