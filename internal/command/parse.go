@@ -187,10 +187,10 @@ func parseResize(p *Parser) semaphore.Request {
 }
 
 // templateToCreate returns the template from which a change creates its semaphore if that is missing, or nil. capacity is the
-// change's own. A key with a * is more likely a pattern that was taken for a name.
+// change's own. A key with a wildcard is more likely a pattern that was taken for a name.
 func templateToCreate(p *Parser, key string, capacity semaphore.OptionalInt) *semaphore.Template {
 	template := p.templates.find(key)
-	if template == nil || strings.Contains(key, "*") || (!template.Capacity.Set && !capacity.Set) {
+	if template == nil || strings.ContainsAny(key, "*?[") || (!template.Capacity.Set && !capacity.Set) {
 		return nil
 	}
 	return template

@@ -156,6 +156,7 @@ func TestSemctlChangesCreateFromATemplate(t *testing.T) {
 			"semctl resize export:new --reset",
 			"semctl pause export:new 0",
 			"semctl resize 'export:*' 20",
+			"semctl pause 'export:[ab]' 1h",
 			"semctl pause open:new 1h",
 			"env SEMSERVER_USER=tuner SEMSERVER_PASSWORD=secret semctl resize export:new 20",
 		} {
