@@ -207,6 +207,8 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 		`/acquire {"holder":1}`:                           "must be a string",
 		`/acquire {"fresh":1}`:                            "true or false",
 		`/acquire {} {}`:                                  "JSON object",
+		`/acquire {"holder":"a",}`:                        "valid JSON object",
+		`/acquire {"label":"\ud83d"}`:                     `\"label\" must be valid UTF-8`,
 		`/acquire?wait_ms=1`:                              "unknown query parameter",
 		`/acquire {"holder":"a","h\u006flder":"b"}`:       "given twice",
 		`/release {}`:                                     "is required",

@@ -90,11 +90,15 @@ func parseObject(body []byte, fields []field) (map[string]jsontext.Value, error)
 	// invalid Unicode. If that became U+FFFD, two holders with different IDs would share one permit.
 	var members map[string]jsontext.Value
 	err := json.Unmarshal(body, &members)
-	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
+	syntax, isSyntax := errors.AsType[*jsontext.SyntacticError](err)
+	if isSyntax && errors.Is(err, jsontext.ErrDuplicateName) {
 		return nil, invalidf("field %.64q is given twice", syntax.JSONPointer.LastToken())
 	}
+	if isSyntax && jsontext.Value(body).IsValid(jsontext.AllowInvalidUTF8(true)) {
+		return nil, invalidf("field %.64q must be valid UTF-8, without unpaired surrogates", syntax.JSONPointer.LastToken())
+	}
 	if err != nil {
-		return nil, invalidf("the body must be a JSON object, and its text must be valid UTF-8, without unpaired surrogates")
+		return nil, invalidf("the body must be a valid JSON object")
 	}
 
 	known := make([]string, len(fields))
