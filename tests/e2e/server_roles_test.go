@@ -42,7 +42,7 @@ var roles = map[string]struct{ key, can string }{
 	"billing":  {"billing:db", "connect hold anyGroup info groups holders waiters list create pause"},
 	"monitor":  {"jobs", "connect info infoAll groups holders waiters list nodes"},
 	"viewer":   {"jobs", "connect info infoAll groups holders waiters list nodes"},
-	"metrics":  {"jobs", "info infoAll"},
+	"metrics":  {"jobs", "info infoAll groups"},
 	"ci":       {"jobs", "info infoAll groups holders list create resize"},
 	"operator": {"jobs", "everything"},
 	"default":  {"jobs", "everything"},
