@@ -35,7 +35,7 @@ check_usage_query() {
 }
 
 has_usage() {
-  cluster_semctl run --sem exports --capacity 1 --group acme -- true
+  cluster_semctl acquire exports --capacity 100 --group acme --lease 1s
   has_result "$1 > 0"
 }
 
