@@ -70,15 +70,19 @@ func TestRedisModeOldSideOfPartitionStopsRenewing(t *testing.T) {
 	s := redisd.RunSentinels(t)
 	p := newPartition(t, s)
 	minority := p.startInMinority(s.URL(), "--redis-ignore-replicas")
-	majority := testserver.StartRedisMode(t, s.URL())
+	for _, node := range s.Servers {
+		setUser(t, node, "majority", "on", ">secret", "~*", "&*", "+@all")
+	}
+	majority := testserver.StartRedisMode(t, strings.Replace(s.URL(), "://", "://majority:secret@", 1))
 	a := minority.Dial()
 	b := majority.Dial()
 	a.Want("OK", "SEM.CREATE", "k", 1)
 	awaitReplication(t, s.Servers[0], 2)
 	wantLogged(t, minority, missingMinReplicas)
 
-	// The replicas miss this grant, so both sides grant the only permit.
+	// The replicas miss this grant, and so does the other server, which would restore it. So both sides grant the only permit.
 	cutReplication(t, p.master)
+	setUser(t, p.master, "majority", "-@all", "resetchannels")
 	a.Acquire("k", "HOLDER", "a", "LEASE", forever)
 	p.cutEverything()
 	noError(t, s.Moved(s.Servers[0]))
