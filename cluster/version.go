@@ -56,9 +56,9 @@ func (n *Node) fitToVersion(requests []semaphore.Request) (fitted []semaphore.Re
 // versionFor returns the first version that can execute a request as it is.
 func versionFor(r semaphore.Request) int {
 	switch {
-	case isReset(r), semaphore.TemplateOfChange(r) != nil:
+	case isReset(r), semaphore.TraitsOf(r).Template != nil:
 		return fsm.VersionReset
-	case semaphore.OnlyGroups(r) != "":
+	case semaphore.TraitsOf(r).OnlyGroups != "":
 		return fsm.VersionOnlyGroups
 	default:
 		return fsm.OldestVersion

@@ -42,7 +42,7 @@ func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 	if s != nil {
 		return m.change(s, q)
 	}
-	if template := semaphore.TemplateOfChange(q); template != nil {
+	if template := semaphore.TraitsOf(q).Template; template != nil {
 		resize, _ := q.(semaphore.Resize)
 		creation := semaphore.Acquire{Key: q.Semaphore(), Template: template, Create: resize.Capacity.Set, Capacity: resize.Capacity.Value}
 		return m.firstUse(creation, func(s *modelSem) semaphore.Reply { return m.change(s, q) })

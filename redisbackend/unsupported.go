@@ -13,7 +13,7 @@ var errOnlyNamedGroups = semaphore.Errorf("NOPERM", "this user may use only cert
 
 // checkSupported rejects requests that use groups, which only cluster mode implements. Options that are switched off pass.
 func checkSupported(request semaphore.Request) error {
-	if !glob.AllowsGroup(semaphore.OnlyGroups(request), "") {
+	if !glob.AllowsGroup(semaphore.TraitsOf(request).OnlyGroups, "") {
 		return errOnlyNamedGroups
 	}
 

@@ -7,23 +7,6 @@ package semaphore
 // other group like one that does not exist. Only the backend can decide that, because it alone knows the holder's group.
 type GroupPatterns string
 
-// OnlyGroups returns the field OnlyGroups of a request, or "" if it has none.
-func OnlyGroups(request Request) GroupPatterns {
-	switch r := request.(type) {
-	case Release:
-		return r.OnlyGroups
-	case Renew:
-		return r.OnlyGroups
-	case Cancel:
-		return r.OnlyGroups
-	case Position:
-		return r.OnlyGroups
-	case Check:
-		return r.OnlyGroups
-	}
-	return ""
-}
-
 // WithOnlyGroups returns the request with its field OnlyGroups replaced, if it has one.
 func WithOnlyGroups(request Request, groups GroupPatterns) Request {
 	switch r := request.(type) {

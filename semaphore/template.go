@@ -23,19 +23,6 @@ func (t *Template) Check() *Error {
 	return nil
 }
 
-// TemplateOfChange returns the Template of a Resize, a SetGroup or a Pause, and nil for any other request.
-func TemplateOfChange(request Request) *Template {
-	switch r := request.(type) {
-	case Resize:
-		return r.Template
-	case SetGroup:
-		return r.Template
-	case Pause:
-		return r.Template
-	}
-	return nil
-}
-
 // WithoutTemplate returns a Resize, a SetGroup or a Pause that creates no semaphore, and any other request unchanged.
 func WithoutTemplate(request Request) Request {
 	switch r := request.(type) {

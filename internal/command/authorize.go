@@ -43,7 +43,7 @@ func AuthorizeCall(user *acl.User, call *Call) error {
 		acquire.Capacity = 0
 		call.Request = acquire
 	}
-	if template := semaphore.TemplateOfChange(call.Request); template != nil {
+	if template := semaphore.TraitsOf(call.Request).Template; template != nil {
 		couldCreateByAcquire := user.CanRun("sem.acquire") && (template.Capacity.Set || user.CanRun("sem.create"))
 		if !couldCreateByAcquire {
 			call.Request = semaphore.WithoutTemplate(call.Request)
@@ -64,32 +64,23 @@ func AuthorizeWait(user *acl.User, call *Call) error {
 	return authorizeGroup(user, call.Request)
 }
 
-// authorizeGroup checks that user may name the group of a request. An Acquire without GROUP names the group "".
+// authorizeGroup applies the user's rules for groups to a request. An Acquire without GROUP names the group "".
 func authorizeGroup(user *acl.User, request semaphore.Request) error {
-	var group string
-	switch r := request.(type) {
-	case semaphore.Acquire:
-		group = r.Group
-	case semaphore.SetGroup:
-		group = r.Group
-	case semaphore.Pause:
-		// Without GROUP, a pause stops all groups, including those that the user may not name.
-		if !r.HasGroup && user.HasGroupRules() {
-			return errGroupRequired
-		}
-		group = r.Group
-	case semaphore.Delete:
-		if r.Force && user.HasGroupRules() {
-			return errNeedsAllGroups
-		}
-		return nil
-	default:
+	if request == nil || !user.HasGroupRules() {
 		return nil
 	}
-	if !user.CanNameGroup(group) {
-		return errNoGroupPermission(group)
+
+	traits := semaphore.TraitsOf(request)
+	if traits.Scope == semaphore.ScopeGroup && !user.CanNameGroup(traits.Group) {
+		return errNoGroupPermission(traits.Group)
 	}
-	return nil
+	if traits.Scope != semaphore.ScopeAllGroups {
+		return nil
+	}
+	if _, isPause := request.(semaphore.Pause); isPause {
+		return errGroupRequired
+	}
+	return errNeedsAllGroups
 }
 
 func errNoCommandPermission(command string) error {

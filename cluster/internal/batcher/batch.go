@@ -13,35 +13,15 @@ const (
 	// callQueue.cut.
 	maxBatchWeight = 2 * semaphore.MaxBatch
 
-	// An ordinary request has a weight of 1. So has each of these amounts.
-	bytesPerWeight  = 512 // of encoded requests
-	rowsPerWeight   = 8   // of a listing
-	rangesPerWeight = 250 // of slots in a grant
-	// inspectWeight is for an Inspect, whose reply has many fields.
-	inspectWeight = 4
+	// An ordinary request has a weight of 1. So have this many bytes of encoded requests.
+	bytesPerWeight = 512
 )
 
 // weightOf estimates the most that a call can cost. size is the length of its encoding.
-//
-// It leaves out the work that a request sets off, such as the grants after a Resize. The state machine limits that
-// itself.
 func weightOf(requests []semaphore.Request, size int) int {
 	weight := len(requests)
 	for _, request := range requests {
-		switch r := request.(type) {
-		case semaphore.Acquire:
-			weight += int(min(r.Permits, semaphore.MaxRanges)) / rangesPerWeight
-		case semaphore.Holders:
-			weight += r.Count / rowsPerWeight
-		case semaphore.Waiters:
-			weight += r.Count / rowsPerWeight
-		case semaphore.Groups:
-			weight += r.Count / rowsPerWeight
-		case semaphore.Scan:
-			weight += r.Count / rowsPerWeight
-		case semaphore.Inspect:
-			weight += inspectWeight
-		}
+		weight += semaphore.TraitsOf(request).ExtraWork
 	}
 	return max(weight, size/bytesPerWeight)
 }

@@ -36,6 +36,10 @@ func New(log *slog.Logger, registry prometheus.Registerer) *Log {
 
 // Replied records the reply to a request. waited is 0 unless the request was queued. It does not block.
 func (l *Log) Replied(client semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
+	if !semaphore.TraitsOf(request).Logged {
+		return
+	}
+
 	switch r := request.(type) {
 	case semaphore.Acquire:
 		if grant, ok := reply.Value.(*semaphore.Grant); ok {

@@ -12,6 +12,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/semserver/semserver/cmd/internal/logqueue"
+	"github.com/semserver/semserver/internal/testing/semtest"
 	"github.com/semserver/semserver/internal/testing/testutil"
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
@@ -153,4 +154,18 @@ func TestQuotaHoldsForNamesThatNeedEscaping(t *testing.T) {
 			t.Errorf("the log has %d bytes, want nearly %d", got, quotaBytes)
 		}
 	})
+}
+
+func TestEveryLoggedRequestHasAnEvent(t *testing.T) {
+	for _, request := range semtest.Requests() {
+		var output strings.Builder
+		log := New(slog.New(slog.NewTextHandler(&output, &slog.HandlerOptions{Level: LevelGrant})), nil)
+		for _, success := range []semaphore.Reply{{Value: &semaphore.Grant{}}, {Value: semaphore.Number(1)}, {Value: semaphore.Usage{}}} {
+			log.Replied(semaphore.Client{}, request, success, 0)
+		}
+
+		if semaphore.TraitsOf(request).Logged && output.Len() == 0 {
+			t.Errorf("%T is missing in Replied", request)
+		}
+	}
 }
