@@ -38,6 +38,21 @@ func TestGroupsAreRejectedAndChangeNothing(t *testing.T) {
 	}
 }
 
+type future struct{ Key, Color string }
+
+func (f future) Semaphore() string { return f.Key }
+
+func TestUnknownRequestsAndOptionsAreRejected(t *testing.T) {
+	for feature, err := range map[string]error{
+		"SEM.FUTURE": CheckRequest(future{Key: "k"}),
+		"COLOR":      checkFields(future{Key: "k", Color: "red"}, future{Key: "k"}),
+	} {
+		if got, want := fmt.Sprint(err), "ERR "+feature+" is only available in cluster mode"; !strings.HasPrefix(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func TestUserOfNamedGroupsCannotRelease(t *testing.T) {
 	e := open(t, runNamedRedis(t).URL())
 	one(e, semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: time.Hour, Create: true, Capacity: 1})
