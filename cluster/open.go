@@ -104,7 +104,7 @@ func (n *Node) membershipConfig() membership.Config {
 		BootstrapExpect: n.cfg.BootstrapExpect,
 		ElectionTimeout: n.cfg.ElectionTimeout,
 		Hold:            n.cfg.Hold,
-		Versions:        membership.VersionRange{Oldest: fsm.OldestVersion, Newest: fsm.NewestVersion},
+		Versions:        membership.VersionRange{Oldest: oldestPeerVersion, Newest: fsm.NewestVersion},
 
 		// The proposer, state machine and checksummer do not exist yet, so method values would bind nil.
 		IsLeader:   func() bool { return n.proposer.isLeader() },

@@ -57,54 +57,6 @@ func TestEntryVersionNeverDecreases(t *testing.T) {
 	})
 }
 
-// An old node would exit at a request with OnlyGroups.
-func TestOnlyGroupsApplyOnceAllMembersAreUpgraded(t *testing.T) {
-	withLeader(t, func(t *testing.T, c *fakeRaft) {
-		c.peers.version = new(atomic.Int64)
-		c.peers.version.Store(fsm.VersionOnlyGroups - 1)
-		c.log = nil
-		c.restart()
-		c.elect()
-		c.capacity(1)
-		check := semaphore.Check{Key: "k", Holder: "a", Token: c.grant("a").Token, OnlyGroups: "acme "}
-
-		if got := c.do(check); got != semaphore.Number(1) {
-			t.Errorf("with an old member: got %v, want 1", got)
-		}
-
-		c.peers.version.Store(fsm.VersionOnlyGroups)
-		time.Sleep(2 * activeTickInterval)
-		if got := c.do(check); got != semaphore.Number(0) {
-			t.Errorf("after the upgrade: got %v, want 0", got)
-		}
-	})
-}
-
-// An old node would exit at a request with Chained.
-func TestChainsApplyOnceAllMembersAreUpgraded(t *testing.T) {
-	withLeader(t, func(t *testing.T, c *fakeRaft) {
-		c.peers.version = new(atomic.Int64)
-		c.peers.version.Store(fsm.VersionChained - 1)
-		c.log = nil
-		c.restart()
-		c.elect()
-		c.capacity(1)
-		secondOfChain := func() error {
-			revision := c.do(semaphore.Inspect{Key: "k"}).(*semaphore.Info).Revision
-			change := semaphore.SetGroup{Key: "k", Reset: true, IfRevision: revision, Chained: true}
-			return c.node.Do([]semaphore.Request{change, change})[1].Err
-		}
-
-		wantCode(t, "with an old member", secondOfChain(), semaphore.CodeConflict)
-
-		c.peers.version.Store(fsm.VersionChained)
-		time.Sleep(2 * activeTickInterval)
-		if err := secondOfChain(); err != nil {
-			t.Errorf("after the upgrade: got %v", err)
-		}
-	})
-}
-
 func TestResetsAndTemplatesApplyOnceAllMembersAreUpgraded(t *testing.T) {
 	withMembersAt(t, fsm.VersionReset-1, func(t *testing.T, c *fakeRaft, members *atomic.Int64) {
 		c.capacity(1)
@@ -147,6 +99,27 @@ func TestOnlyGroupsApplyBeforeANodeHasCaughtUp(t *testing.T) {
 		c.elect()
 		if got := (<-replies)[0]; got.Value != semaphore.Number(0) {
 			t.Errorf("got %+v, want 0", got)
+		}
+	})
+}
+
+func TestResetAppliesBeforeANodeHasCaughtUp(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+		log := c.log
+		c.log = nil
+		c.restart()
+		reset := semaphore.Resize{Key: "k", Reset: true}
+
+		wantCode(t, "without a leader", (<-c.send(reset))[0].Err, semaphore.CodeDown)
+
+		replies := c.send(reset)
+		for _, e := range log {
+			c.node.stateMachine.Apply(&raft.Log{Data: e.data, Term: e.term})
+		}
+		c.elect()
+		if got := (<-replies)[0]; got.Err != nil {
+			t.Errorf("got %v", got.Err)
 		}
 	})
 }

@@ -9,28 +9,27 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
+// oldestPeerVersion is the version of the oldest build that can run beside this one. Stored data may be older.
+const oldestPeerVersion = fsm.VersionChained
+
 var errNeedsUpgrade = semaphore.Errorf(semaphore.CodeInvalid,
 	"RESET of a capacity needs version %d of the cluster's data, which begins when the last node is upgraded; see semctl node list",
 	fsm.VersionReset)
 
 // fitToVersion returns the requests in a form that all nodes can execute. The only error is batcher.ErrNotApplied. If a request
 // has no such form, a Noop replaces it, and rejected has its index.
-//
-// Until the last node is upgraded, the requests lose their OnlyGroups, which an old node does not enforce either.
-// Rejecting them would fail every renewal of the users concerned.
 func (n *Node) fitToVersion(requests []semaphore.Request) (fitted []semaphore.Request, rejected []int, err error) {
-	if n.stateMachine.view.Load().version < fsm.VersionChained {
-		requests = withoutChains(requests)
-	}
 	if n.stateMachine.view.Load().version >= fsm.NewestVersion {
 		return requests, nil, nil
 	}
-	isTooNew := func(r semaphore.Request) bool { return versionFor(r) > n.stateMachine.view.Load().version }
+	isTooNew := func(r semaphore.Request) bool {
+		return versionFor(r) > max(oldestPeerVersion, n.stateMachine.view.Load().version)
+	}
 	if !slices.ContainsFunc(requests, isTooNew) {
 		return requests, nil, nil
 	}
 
-	// A node that has just started sees the version of an old part of the log. Each restart would lift a restriction.
+	// A node that has just started sees the version of an old part of the log. Each restart would withdraw a feature.
 	deadline := n.cfg.Clock.Monotonic() + n.cfg.Hold
 	for !n.stateMachine.view.Load().caughtUp {
 		if n.cfg.Clock.Monotonic() >= deadline {
@@ -47,37 +46,21 @@ func (n *Node) fitToVersion(requests []semaphore.Request) (fitted []semaphore.Re
 			fitted[i] = fsm.Noop{}
 			rejected = append(rejected, i)
 		default:
-			fitted[i] = semaphore.WithoutTemplate(semaphore.WithOnlyGroups(r, ""))
+			fitted[i] = semaphore.WithoutTemplate(r)
 		}
 	}
 	return fitted, rejected, nil
 }
 
-// versionFor returns the first version that can execute a request as it is.
+// versionFor returns the first version that can execute a request as it is, but at least oldestPeerVersion.
 func versionFor(r semaphore.Request) int {
-	switch {
-	case isReset(r), semaphore.TraitsOf(r).Template != nil:
+	if isReset(r) || semaphore.TraitsOf(r).Template != nil {
 		return fsm.VersionReset
-	case semaphore.TraitsOf(r).OnlyGroups != "":
-		return fsm.VersionOnlyGroups
-	default:
-		return fsm.OldestVersion
 	}
+	return oldestPeerVersion
 }
 
 func isReset(r semaphore.Request) bool {
 	resize, ok := r.(semaphore.Resize)
 	return ok && resize.Reset
-}
-
-// withoutChains clears SetGroup.Chained. That only makes the guard stricter, so an outdated version does no harm.
-func withoutChains(requests []semaphore.Request) []semaphore.Request {
-	fitted := slices.Clone(requests)
-	for i, r := range requests {
-		if change, ok := r.(semaphore.SetGroup); ok {
-			change.Chained = false
-			fitted[i] = change
-		}
-	}
-	return fitted
 }

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -334,6 +335,18 @@ func (l *memberList) findLeader(ctx context.Context) string {
 		l.recordProbe(node)
 	}
 	return l.client.leaderAmong(nodes, l.self.cluster())
+}
+
+// checkVersions stops this node if a running member has no entry version in common with it. Only a node that is starting
+// makes this check, so that one wrong binary cannot stop the nodes that serve.
+func (l *memberList) checkVersions() {
+	own := l.self.Versions
+	for _, s := range l.self.servers() {
+		if r := l.get(string(s.ID)); r.reachable() && own.intersect(r.Versions).empty() {
+			l.self.stop(fmt.Errorf("node %s runs %s, with data versions %d to %d, and this build needs %d to %d; stop all nodes, and then start them with the newer build",
+				r.Label, r.Version, r.Versions.Oldest, r.Versions.Newest, own.Oldest, own.Newest))
+		}
+	}
 }
 
 // commonVersions returns the entry versions that all known members support, and whether every member

@@ -123,12 +123,35 @@ func TestMemberToleratesWrongJoinAddress(t *testing.T) {
 	})
 }
 
-func TestLeaderReportsMembersWithoutACommonVersion(t *testing.T) {
+func TestNodeDoesNotStartBesideMembersWithoutACommonVersion(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newCluster(3)
 		n[1].cfg.Versions = VersionRange{2, 2}
 		s.restart(n[1])
-		s.waitLog(n[0], "no entry version in common")
+		s.wantError(s.waitStop(n[1]), "data versions 1 to 1, and this build needs 2 to 2; stop all nodes")
+		s.must(n[0].self.stopError())
+		s.must(n[2].self.stopError())
+
+		// The cached lists still have the old versions.
+		s.stop(n...)
+		for _, node := range n {
+			node.cfg.Versions = VersionRange{2, 2}
+		}
+		s.start(n...)
+		equal(s, "EntryVersion", s.waitCluster(n...).EntryVersion(), 2)
+	})
+}
+
+func TestLeaderReportsAMissingMemberWithoutACommonVersion(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		s.stop(n...)
+		n[0].cfg.Versions = VersionRange{2, 2}
+		n[1].cfg.Versions = VersionRange{2, 2}
+		s.start(n[:2]...)
+		s.waitFor("the report", func() bool {
+			return n[0].log.Count("no entry version in common")+n[1].log.Count("no entry version in common") > 0
+		})
 	})
 }
 
