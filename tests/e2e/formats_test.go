@@ -1,6 +1,7 @@
 package e2e
 
-// Each folder in testdata/formats holds what one minor release has stored, and every later build must read it:
+// Each folder in testdata/formats holds one version of the stored data, and every later build must read it. The folder 0.1 has
+// version 1. The commits 47ee0651 and cfd2503f wrote those of versions 2 and 3.
 //
 //	write.txt, write-cluster.txt   the transcripts that produced the state
 //	read.txt, read-cluster.txt     the transcripts that check it
@@ -9,7 +10,7 @@ package e2e
 //	redis.txt                      the keys of Redis mode, as a transcript that creates them
 //
 // If a test here fails, the change would cost users their data: fix the code, and never the stored files. To freeze the
-// formats of a new release, copy the transcripts to a new folder, add what is new to them, and run
+// formats of a new version, copy the transcripts to a new folder, add what is new to them, and run
 //
 //	make test-e2e ARGS='-run TestFormatsFreeze -freeze 0.2'
 
@@ -38,19 +39,19 @@ const formatsDir = "testdata/formats"
 
 var freeze = flag.String("freeze", "", "record the stored formats of this build in this folder of "+formatsDir)
 
-// forEachRelease runs a subtest with the folder of each release.
-func forEachRelease(t *testing.T, test func(t *testing.T, dir string)) {
-	for _, release := range must(os.ReadDir(formatsDir)) {
-		t.Run(release.Name(), func(t *testing.T) {
+// forEachFormat runs a subtest with each folder.
+func forEachFormat(t *testing.T, test func(t *testing.T, dir string)) {
+	for _, format := range must(os.ReadDir(formatsDir)) {
+		t.Run(format.Name(), func(t *testing.T) {
 			t.Parallel()
-			test(t, filepath.Join(formatsDir, release.Name()))
+			test(t, filepath.Join(formatsDir, format.Name()))
 		})
 	}
 }
 
 func TestFormatsDataDirectories(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, func(t *testing.T, dir string) {
+	forEachFormat(t, func(t *testing.T, dir string) {
 		for source, leader := range map[string]string{"snapshot": "n1", "log": "n2"} {
 			t.Run(source, func(t *testing.T) {
 				t.Parallel()
@@ -93,7 +94,7 @@ func TestFormatsIncludeSegmentWithoutIndex(t *testing.T) {
 
 func TestFormatsBackup(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, func(t *testing.T, dir string) {
+	forEachFormat(t, func(t *testing.T, dir string) {
 		server := testserver.Start(t)
 
 		command(t, server.Addr, `semctl restore "$0" --yes`, must(filepath.Abs(filepath.Join(dir, "backup")))).start().wantExit(0)
@@ -105,7 +106,7 @@ func TestFormatsBackup(t *testing.T) {
 
 func TestFormatsRedisKeys(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, func(t *testing.T, dir string) {
+	forEachFormat(t, func(t *testing.T, dir string) {
 		redis := redisd.Run(t)
 		transcript.Play(t, filepath.Join(dir, "redis.txt"), redis.Addr)
 
@@ -125,19 +126,22 @@ func TestFormatsFreeze(t *testing.T) {
 		t.Fatalf("%s is frozen already", dir)
 	}
 
-	freezeRedisMode(t, dir)
-	freezeClusterMode(t, dir)
+	templates := tempFile(t, "semaphores:\n  - {match: 'template*', capacity: 8}\n")
+	freezeRedisMode(t, dir, templates)
+	freezeClusterMode(t, dir, templates)
 }
 
 // longLeases lets a server grant the leases of write.txt.
 var longLeases = []string{"--max-lease", "438000h"}
 
-func freezeClusterMode(t *testing.T, dir string) {
+func freezeClusterMode(t *testing.T, dir, templates string) {
 	// A node that starts from these directories first dials the peers that they name, so no test may get these addresses.
 	peers := []string{"127.0.0.1:9361", "127.0.0.1:9362", "127.0.0.1:9363"}
+	users := tempFile(t, "user default on nopass ~* +@all\nuser acme on >secret ~* %G~acme +@all\n")
 	cluster := testserver.Config{Flags: steady}.NewCluster(t, 0)
 	for _, peer := range peers {
-		cluster.Add("--bootstrap-expect", "3", "--join", strings.Join(peers, ","), "--peer-listen", peer, "--peer-advertise", peer)
+		cluster.Add("--bootstrap-expect", "3", "--join", strings.Join(peers, ","), "--peer-listen", peer, "--peer-advertise", peer,
+			"--acl-file", users, "--plain-peers", "--config", templates)
 	}
 	n1, n2 := cluster.Nodes[0], cluster.Nodes[1]
 	n2.Launch(longLeases...)
@@ -183,10 +187,10 @@ func replaceEndOfLog(t *testing.T, cluster *testserver.Cluster, n *testserver.No
 	n.Start(longLeases...)
 }
 
-func freezeRedisMode(t *testing.T, dir string) {
+func freezeRedisMode(t *testing.T, dir, templates string) {
 	redis := redisd.Run(t)
 	servers := testserver.Nodes{
-		testserver.StartRedisMode(t, redis.URL()),
+		testserver.StartRedisMode(t, redis.URL(), "--config", templates),
 		testserver.StartRedisMode(t, redis.URL(), longLeases...),
 	}
 	transcript.Play(t, filepath.Join(dir, "write.txt"), servers.Addrs()...)
