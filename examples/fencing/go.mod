@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/semserver/semserver v0.0.0
-	modernc.org/sqlite v1.62.0
+	modernc.org/sqlite v1.64.0
 )
 
 require (
