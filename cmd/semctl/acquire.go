@@ -36,13 +36,8 @@ Repeating the command with the same --holder returns the same permit and
 restarts its lease. Exits with status 75 if no permit is available.`,
 		Example:           "  semctl acquire reboot --holder host-7 --persist --wait 5m",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := opts.validate(cmd); err != nil {
-				return err
-			}
-			opts.limit.Name = args[0]
-			return a.withSemaphore(cmd, opts.limit.Name, opts.run)
-		},
+		PreRunE:           opts.validate,
+		RunE:              a.withSemaphore(opts.run),
 	}
 
 	flags := cmd.Flags()
@@ -54,7 +49,7 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 	return cmd
 }
 
-func (opts *acquireOptions) validate(cmd *cobra.Command) error {
+func (opts *acquireOptions) validate(cmd *cobra.Command, _ []string) error {
 	if opts.persist && opts.request.holder == "" {
 		return errors.New("--persist requires --holder, so that you can release the permit later")
 	}
@@ -64,10 +59,11 @@ func (opts *acquireOptions) validate(cmd *cobra.Command) error {
 	return conflicts(cmd, "lease", "persist")
 }
 
-func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
 	// If stdout is closed, SIGPIPE would kill semctl before it can release the permit that it failed to print.
 	signal.Ignore(syscall.SIGPIPE)
 
+	opts.limit.Name = args[0]
 	options := append(opts.request.options(), opts.limit.Options()...)
 	options = append(options, client.Wait(opts.request.wait))
 	if opts.persist {
@@ -81,7 +77,8 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 		printErr := opts.printGrant(out, p)
 		err = opts.request.detachOrRelease(p, printErr)
 	case refused && !errors.Is(err, client.ErrQueueFull):
-		err = printNoPermit(out, noPermit)
+		o := append(object{{"semaphore", noPermit.Name}, {"granted", false}}, refusalMembers(noPermit)...)
+		err = out.printNegative(exitNoPermit, o, noPermit.Error())
 	default:
 		return err
 	}
@@ -113,11 +110,6 @@ func (opts *acquireOptions) printGrant(out *printer, p *client.Permit) error {
 		rows = append(rows, row{"slots", run.FormatSlots(p)})
 	}
 	return out.print(o, formatTable(rows...))
-}
-
-func printNoPermit(out *printer, err *client.NoPermitError) error {
-	o := append(object{{"semaphore", err.Name}, {"granted", false}}, refusalMembers(err)...)
-	return out.printNegative(exitNoPermit, o, err.Error())
 }
 
 // refusalMembers returns what the server has said about a refusal.

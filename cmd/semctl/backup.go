@@ -58,16 +58,14 @@ data has a new ID, so the backups from before the loss stay.
 semctl restore loads a backup. To save only the settings, use semctl export.`,
 		Example: `  semctl backup semserver.backup
   semctl backup /var/backups/semserver --keep 24`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.path = args[0]
-			return a.withClient(cmd, opts.run)
-		},
+		RunE: a.withClient(opts.run),
 	}
 	define(cmd.Flags(), &opts.keep, "keep", "", intAtLeast(1), "delete all but this cluster's newest `n` backups in the directory afterwards")
 	return cmd
 }
 
-func (opts *backupOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *backupOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	opts.path = args[0]
 	stat, err := os.Stat(opts.path)
 	if opts.path != "-" && err == nil && stat.IsDir() {
 		return opts.saveInDirectory(ctx, c, out)

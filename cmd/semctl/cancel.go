@@ -10,13 +10,7 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
-type cancelOptions struct {
-	name   string
-	holder string
-}
-
 func newCancelCommand(a *app) *cobra.Command {
-	var opts cancelOptions
 	return &cobra.Command{
 		Use:   "cancel NAME HOLDER",
 		Short: "Remove a waiter from the queue",
@@ -24,23 +18,20 @@ func newCancelCommand(a *app) *cobra.Command {
 Exits with status 1 if no waiter has the ID HOLDER.`,
 		Example:           "  semctl cancel backup job-2",
 		ValidArgsFunction: a.complete(semaphoreNames, waiterIDs),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.name = args[0]
-			opts.holder = args[1]
-			return a.withSemaphore(cmd, opts.name, opts.run)
-		},
+		RunE:              a.withSemaphore(runCancel),
 	}
 }
 
-func (opts *cancelOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	canceled, err := c.Cancel(ctx, opts.name, opts.holder)
+func runCancel(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	name, holder := args[0], args[1]
+	canceled, err := c.Cancel(ctx, name, holder)
 	if err != nil {
 		return err
 	}
 
-	o := object{{"semaphore", opts.name}, {"holder", opts.holder}}.with(wire.Cancellation{Canceled: canceled})
+	o := object{{"semaphore", name}, {"holder", holder}}.with(wire.Cancellation{Canceled: canceled})
 	if !canceled {
-		return out.printNegative(exitRejected, o, termtext.Quote(opts.holder)+" is not in the queue")
+		return out.printNegative(exitRejected, o, termtext.Quote(holder)+" is not in the queue")
 	}
 	return out.print(o, "removed from the queue")
 }

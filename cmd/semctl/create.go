@@ -11,7 +11,6 @@ import (
 )
 
 type createOptions struct {
-	name     string
 	capacity int64
 	create   client.CreateOptions
 	buckets  semaphoreBuckets
@@ -32,18 +31,14 @@ and exits with status 1 if they differ.`,
   # 100 calls at once, and 950 calls and 1.8 million LLM tokens a minute
   semctl create llm 100 --rate 950/1m --budget 1800000/1m`,
 		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			capacity, err := parseArg("capacity", args[1], semfile.ParseCount)
+		PreRunE: func(_ *cobra.Command, args []string) (err error) {
+			opts.capacity, err = parseArg("capacity", args[1], semfile.ParseCount)
 			if err != nil {
 				return err
 			}
-			if err := opts.buckets.store(&opts.create.Settings); err != nil {
-				return err
-			}
-			opts.name = args[0]
-			opts.capacity = capacity
-			return a.withSemaphore(cmd, opts.name, opts.run)
+			return opts.buckets.store(&opts.create.Settings)
 		},
+		RunE: a.withSemaphore(opts.run),
 	}
 	defineSettings(cmd.Flags(), &opts.create.Settings)
 	opts.buckets.define(cmd.Flags())
@@ -54,7 +49,7 @@ and exits with status 1 if they differ.`,
 	return cmd
 }
 
-func (opts *createOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *createOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
 	if opts.create.MinToken != 0 {
 		operation := fmt.Sprintf("raise all future fencing tokens above %d", opts.create.MinToken)
 		if err := opts.confirm.ask(ctx, operation); err != nil {
@@ -62,8 +57,8 @@ func (opts *createOptions) run(ctx context.Context, c *client.Client, out *print
 		}
 	}
 
-	if err := c.Create(ctx, opts.name, opts.capacity, opts.create); err != nil {
+	if err := c.Create(ctx, args[0], opts.capacity, opts.create); err != nil {
 		return err
 	}
-	return printSettings(ctx, c, out, opts.name)
+	return printSettings(ctx, c, out, args[0])
 }

@@ -13,7 +13,6 @@ import (
 )
 
 type deleteOptions struct {
-	name    string
 	force   bool
 	confirm confirmation
 }
@@ -27,18 +26,15 @@ func newDeleteCommand(a *app) *cobra.Command {
 semaphore does not exist, or if permits are held and --force is not set.`,
 		Example:           "  semctl delete backup",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.name = args[0]
-			return a.withSemaphore(cmd, opts.name, opts.run)
-		},
+		RunE:              a.withSemaphore(opts.run),
 	}
 	cmd.Flags().BoolVar(&opts.force, "force", false, "delete even if permits are held; their holders lose them")
 	opts.confirm.define(cmd)
 	return cmd
 }
 
-func (opts *deleteOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	deleted, err := opts.confirmAndDelete(ctx, c)
+func (opts *deleteOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	deleted, err := opts.confirmAndDelete(ctx, c, args[0])
 	if errors.Is(err, client.ErrInUse) {
 		return exitErrorf(exitRejected, "INUSE permits are held; add --force to delete it anyway")
 	}
@@ -46,7 +42,7 @@ func (opts *deleteOptions) run(ctx context.Context, c *client.Client, out *print
 		return err
 	}
 
-	o := object{{"semaphore", opts.name}}.with(wire.Deletion{Deleted: deleted})
+	o := object{{"semaphore", args[0]}}.with(wire.Deletion{Deleted: deleted})
 	if !deleted {
 		return out.printNegative(exitRejected, o, "no such semaphore")
 	}
@@ -54,12 +50,12 @@ func (opts *deleteOptions) run(ctx context.Context, c *client.Client, out *print
 }
 
 // confirmAndDelete reports whether the semaphore existed.
-func (opts *deleteOptions) confirmAndDelete(ctx context.Context, c *client.Client) (bool, error) {
+func (opts *deleteOptions) confirmAndDelete(ctx context.Context, c *client.Client, name string) (bool, error) {
 	if opts.confirm.yes {
-		return c.Delete(ctx, opts.name, opts.force)
+		return c.Delete(ctx, name, opts.force)
 	}
 
-	info, err := c.Info(ctx, opts.name)
+	info, err := c.Info(ctx, name)
 	if errors.Is(err, client.ErrNoSemaphore) {
 		return false, nil
 	}
@@ -68,9 +64,9 @@ func (opts *deleteOptions) confirmAndDelete(ctx context.Context, c *client.Clien
 	}
 
 	operation := fmt.Sprintf("delete %s (%d of %d permits held, %d waiting)",
-		termtext.Quote(opts.name), info.InUse, info.Capacity, info.Waiters)
+		termtext.Quote(name), info.InUse, info.Capacity, info.Waiters)
 	if err := opts.confirm.ask(ctx, operation); err != nil {
 		return false, err
 	}
-	return c.Delete(ctx, opts.name, opts.force)
+	return c.Delete(ctx, name, opts.force)
 }

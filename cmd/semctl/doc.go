@@ -1,8 +1,8 @@
 // Semctl runs jobs under a distributed semaphore, and inspects and manages semserver.
 //
-// Each command has its own file with three parts: a struct of options, a constructor that fills it from
-// the flags and arguments, and a run method that calls package client and prints the result. The
-// large commands have their logic in the packages below internal. The other files are shared:
+// Each command has its own file, with a constructor that defines its flags, and a function that calls package
+// client and prints the result. The large commands have their logic in the packages below internal. The other
+// files are shared:
 //
 //	main.go        the command tree
 //	connection.go  connection flags and environment variables

@@ -15,8 +15,6 @@ import (
 )
 
 type groupOptions struct {
-	name     string
-	group    string
 	override client.GroupOverride
 	buckets  bucketFlags
 }
@@ -33,19 +31,14 @@ GROUP is one name, and not a pattern. To change all groups, use "semctl resize
 NAME" with --group-limit, --group-rate or --group-budget.`,
 		Example:           "  semctl group llm acme --limit 40 --weight 2 --budget 200000/1m",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var err error
+		PreRunE: func(*cobra.Command, []string) (err error) {
 			opts.override.Rate, opts.override.Budget, err = opts.buckets.values()
-			if err != nil {
-				return err
-			}
-			if opts.override == (client.GroupOverride{}) {
+			if err == nil && opts.override == (client.GroupOverride{}) {
 				return errors.New("--limit, --weight, --rate, --budget or --reset is required")
 			}
-			opts.name = args[0]
-			opts.group = args[1]
-			return a.withSemaphore(cmd, opts.name, opts.run)
+			return err
 		},
+		RunE: a.withSemaphore(opts.run),
 	}
 	flags := cmd.Flags()
 	define(flags, &opts.override.Limit, "limit", "", optional(semfile.ParseCount), "at most `n` permits for this group; 0 stops it")
@@ -55,24 +48,25 @@ NAME" with --group-limit, --group-rate or --group-budget.`,
 	return cmd
 }
 
-func (opts *groupOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	advice := fmt.Sprintf("to limit all groups, use: semctl resize %s %s", shellQuote(opts.name), opts.flagForAllGroups())
-	if err := rejectGroupPattern(ctx, c, opts.name, opts.group, advice); err != nil {
+func (opts *groupOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	name, group := args[0], args[1]
+	advice := fmt.Sprintf("to limit all groups, use: semctl resize %s %s", shellQuote(name), opts.flagForAllGroups())
+	if err := rejectGroupPattern(ctx, c, name, group, advice); err != nil {
 		return err
 	}
 
-	err := c.SetGroup(ctx, opts.name, opts.group, opts.override)
+	err := c.SetGroup(ctx, name, group, opts.override)
 	if errors.Is(err, client.ErrNoSemaphore) {
-		err = changeMissing(ctx, c, out, opts.name, admin.GroupChange(opts.name, opts.group, opts.override))
+		err = changeMissing(ctx, c, out, name, admin.GroupChange(name, group, opts.override))
 	}
 	if err != nil {
 		return err
 	}
 
-	subject := object{{"semaphore", opts.name}}
-	g, err := readGroup(ctx, c, opts.name, opts.group)
+	subject := object{{"semaphore", name}}
+	g, err := readGroup(ctx, c, name, group)
 	if err != nil {
-		return printUnread(out, append(subject, member{"group", opts.group}), err)
+		return printUnread(out, append(subject, member{"group", group}), err)
 	}
 	text := fmt.Sprintf("%s; in use %d, waiters %d", formatValues(settings.GroupValues(g)), g.InUse, g.Waiters)
 	return out.print(append(subject, groupObject(g)...), text)

@@ -8,29 +8,17 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-type groupsOptions struct {
-	name  string
-	group *string // nil for all groups
-}
-
 func newGroupsCommand(a *app) *cobra.Command {
-	var opts groupsOptions
 	return &cobra.Command{
 		Use:               "groups NAME [GROUP]",
 		Short:             "List the groups of a semaphore, or show one",
 		Example:           "  semctl groups llm\n  semctl groups llm acme",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.name = args[0]
-			if len(args) > 1 {
-				opts.group = &args[1]
-			}
-			return a.withSemaphore(cmd, opts.name, opts.run)
-		},
+		RunE:              a.withSemaphore(runGroups),
 	}
 }
 
-func (opts *groupsOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func runGroups(ctx context.Context, c *client.Client, out *printer, args []string) error {
 	list := listing[client.GroupInfo]{
 		header: row{
 			"GROUP", "IN USE", "WAITERS", "LIMIT", "WEIGHT", "WAIT REASON", "PAUSED", "NEXT START",
@@ -41,11 +29,11 @@ func (opts *groupsOptions) run(ctx context.Context, c *client.Client, out *print
 		row:    groupRow,
 		object: groupObject,
 	}
-	if opts.group == nil {
-		return list.print(out, c.Groups(ctx, opts.name))
+	if len(args) == 1 {
+		return list.print(out, c.Groups(ctx, args[0]))
 	}
 
-	g, found, err := c.FindGroup(ctx, opts.name, *opts.group)
+	g, found, err := c.FindGroup(ctx, args[0], args[1])
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 )
 
 type holdersOptions struct {
-	name string
 	host string // "" for all
 	wide bool
 }
@@ -24,10 +23,9 @@ func newHoldersCommand(a *app) *cobra.Command {
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return a.withClient(cmd, opts.runAll)
+				return a.withClient(opts.runAll)(cmd, args)
 			}
-			opts.name = args[0]
-			return a.withSemaphore(cmd, opts.name, opts.run)
+			return a.withSemaphore(opts.run)(cmd, args)
 		},
 	}
 	define(cmd.Flags(), &opts.host, "host", "", nonEmpty, "list only the holders whose ID starts with this host `name`")
@@ -35,22 +33,22 @@ func newHoldersCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-func (opts *holdersOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *holdersOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
 	list := grantListing(opts.wide)
 	list.hidden = append(list.hidden, "SEMAPHORE")
 	list.object = func(g grant) object { return holderObject(g.HolderInfo) }
 
 	return list.print(out, func(yield func(grant, error) bool) {
-		for holder, err := range c.Holders(ctx, opts.name) {
+		for holder, err := range c.Holders(ctx, args[0]) {
 			isWanted := opts.host == "" || mayBeOf(holder.Holder, opts.host)
-			if (isWanted || err != nil) && !yield(grant{opts.name, holder}, err) {
+			if (isWanted || err != nil) && !yield(grant{args[0], holder}, err) {
 				return
 			}
 		}
 	})
 }
 
-func (opts *holdersOptions) runAll(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *holdersOptions) runAll(ctx context.Context, c *client.Client, out *printer, _ []string) error {
 	grants, err := findGrants(ctx, c, out, opts.host)
 	if err != nil {
 		return err

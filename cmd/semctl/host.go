@@ -96,7 +96,7 @@ type hostRelease struct {
 	confirm    confirmation
 }
 
-func (opts *hostRelease) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *hostRelease) run(ctx context.Context, c *client.Client, out *printer, _ []string) error {
 	listed, err := findGrants(ctx, c, out, opts.host)
 	if err != nil {
 		return err

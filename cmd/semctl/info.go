@@ -9,10 +9,7 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-type infoOptions struct {
-	name string
-	wide bool
-}
+type infoOptions struct{ wide bool }
 
 func newInfoCommand(a *app) *cobra.Command {
 	var opts infoOptions
@@ -21,17 +18,14 @@ func newInfoCommand(a *app) *cobra.Command {
 		Short:             "Show the usage, settings and counters of a semaphore",
 		Example:           "  semctl info backup",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.name = args[0]
-			return a.withSemaphore(cmd, opts.name, opts.run)
-		},
+		RunE:              a.withSemaphore(opts.run),
 	}
 	cmd.Flags().BoolVar(&opts.wide, "wide", false, "also show the last fencing token, the rows that a fencing table needs, and the settings' revision")
 	return cmd
 }
 
-func (opts *infoOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	info, err := c.Info(ctx, opts.name)
+func (opts *infoOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	info, err := c.Info(ctx, args[0])
 	if err != nil {
 		return err
 	}

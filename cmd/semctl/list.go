@@ -10,10 +10,7 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-type listOptions struct {
-	pattern string
-	wide    bool
-}
+type listOptions struct{ wide bool }
 
 func newListCommand(a *app) *cobra.Command {
 	var opts listOptions
@@ -25,19 +22,17 @@ func newListCommand(a *app) *cobra.Command {
 WAIT REASON also names a pause or another obstacle while nobody waits.`,
 		Example:           "  semctl list 'customer:*'",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.pattern = optionalArg(args, "*")
-			return a.withClient(cmd, opts.run)
-		},
+		RunE:              a.withClient(opts.run),
 	}
 	cmd.Flags().BoolVar(&opts.wide, "wide", false, "also show available permits, holders and pauses")
 	return cmd
 }
 
-func (opts *listOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *listOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	pattern := optionalArg(args, "*")
 	list := listing[client.Info]{
 		header: row{"NAME", "CAPACITY", "IN USE", "WAITERS", "OLDEST WAIT", "WAIT REASON", "AVAILABLE", "HOLDERS", "PAUSED"},
-		empty:  noSemaphores(opts.pattern),
+		empty:  noSemaphores(pattern),
 		sorted: true,
 		row:    semaphoreRow,
 		object: infoObject,
@@ -45,7 +40,7 @@ func (opts *listOptions) run(ctx context.Context, c *client.Client, out *printer
 	if !opts.wide {
 		list.hidden = []string{"AVAILABLE", "HOLDERS", "PAUSED"}
 	}
-	return list.print(out, c.Semaphores(ctx, opts.pattern))
+	return list.print(out, c.Semaphores(ctx, pattern))
 }
 
 func semaphoreRow(info client.Info) row {

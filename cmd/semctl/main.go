@@ -132,16 +132,28 @@ func applyConventions(cmd *cobra.Command) {
 }
 
 // runFunc is the body of a command that talks to a server. A signal cancels ctx.
-type runFunc func(ctx context.Context, c *client.Client, out *printer) error
+type runFunc func(ctx context.Context, c *client.Client, out *printer, args []string) error
 
-// withClient calls body with a new client, and gives its error an exit status.
-func (a *app) withClient(cmd *cobra.Command, body runFunc) error {
-	return a.connect(cmd, func(ctx context.Context, c *client.Client, _ client.Config) error {
-		return body(ctx, c, &a.out)
+// runE is the type of [cobra.Command.RunE].
+type runE = func(cmd *cobra.Command, args []string) error
+
+// withClient returns a RunE that calls body with a new client, and gives its error an exit status.
+func (a *app) withClient(body runFunc) runE {
+	return func(cmd *cobra.Command, args []string) error {
+		return a.connect(cmd, func(ctx context.Context, c *client.Client, _ client.Config) error {
+			return body(ctx, c, &a.out, args)
+		})
+	}
+}
+
+// withSemaphore is like withClient, and prefixes errors with the first argument, the name of a semaphore.
+func (a *app) withSemaphore(body runFunc) runE {
+	return a.withClient(func(ctx context.Context, c *client.Client, out *printer, args []string) error {
+		return nameError(args[0], body(ctx, c, out, args))
 	})
 }
 
-// withSettings is like withClient, for the commands that work with a settings file.
+// withSettings runs the body of a command that works with a settings file.
 func (a *app) withSettings(cmd *cobra.Command, body func(context.Context, *settings.Server, *printer) error) error {
 	return a.connect(cmd, func(ctx context.Context, c *client.Client, cfg client.Config) error {
 		return body(ctx, settings.NewServer(c, cfg), &a.out)
@@ -167,13 +179,6 @@ func (a *app) connect(cmd *cobra.Command, body func(context.Context, *client.Cli
 	ctx, stop := signalContext(cmd.Context())
 	defer stop()
 	return withStatus(body(ctx, c, cfg))
-}
-
-// withSemaphore is like withClient, and prefixes errors with the name of a semaphore.
-func (a *app) withSemaphore(cmd *cobra.Command, name string, body runFunc) error {
-	return a.withClient(cmd, func(ctx context.Context, c *client.Client, out *printer) error {
-		return nameError(name, body(ctx, c, out))
-	})
 }
 
 // signalContext returns a context that the first termination signal cancels. A second signal kills

@@ -35,13 +35,11 @@ func newNodeListCommand(a *app) *cobra.Command {
 many log entries a node is behind the leader. If no node has the role leader,
 the cluster has no quorum or is holding an election.`,
 		Example: "  semctl node list",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd, runNodeList)
-		},
+		RunE:    a.withClient(runNodeList),
 	}
 }
 
-func runNodeList(ctx context.Context, c *client.Client, out *printer) error {
+func runNodeList(ctx context.Context, c *client.Client, out *printer, _ []string) error {
 	nodes, err := admin.Nodes(ctx, c)
 	if err != nil {
 		return err
@@ -68,35 +66,24 @@ func nodeRow(node wire.Node) row {
 	return row{node.Label, node.Role, node.Voter, node.Self, node.Address, node.ID, node.Version, uptime, lag}
 }
 
-type nodeAddOptions struct {
-	address string // the new node's peer address
-}
-
 func newNodeAddCommand(a *app) *cobra.Command {
-	var opts nodeAddOptions
 	return &cobra.Command{
 		Use:     "add ADDRESS",
 		Short:   "Add a node by its peer address",
 		Example: "  semctl node add 10.0.0.4:7361",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.address = args[0]
-			return a.withClient(cmd, opts.run)
-		},
+		RunE:    a.withClient(runNodeAdd),
 	}
 }
 
-func (opts *nodeAddOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	id, err := admin.AddNode(ctx, c, opts.address)
+func runNodeAdd(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	id, err := admin.AddNode(ctx, c, args[0])
 	if err != nil {
 		return err
 	}
 	return out.print(object{{"added", true}, {"id", id}}, termtext.Quote(id))
 }
 
-type nodeRemoveOptions struct {
-	node    string // an ID or a label
-	confirm confirmation
-}
+type nodeRemoveOptions struct{ confirm confirmation }
 
 func newNodeRemoveCommand(a *app) *cobra.Command {
 	var opts nodeRemoveOptions
@@ -105,52 +92,43 @@ func newNodeRemoveCommand(a *app) *cobra.Command {
 		Short:             "Remove a node by its ID or label",
 		Example:           "  semctl node remove node-3",
 		ValidArgsFunction: a.complete(nodeNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.node = args[0]
-			return a.withClient(cmd, opts.run)
-		},
+		RunE:              a.withClient(opts.run),
 	}
 	opts.confirm.define(cmd)
 	return cmd
 }
 
-func (opts *nodeRemoveOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	if err := opts.confirm.ask(ctx, "remove node "+termtext.Quote(opts.node)); err != nil {
+func (opts *nodeRemoveOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	node := args[0] // an ID or a label
+	if err := opts.confirm.ask(ctx, "remove node "+termtext.Quote(node)); err != nil {
 		return err
 	}
-	removed, err := admin.RemoveNode(ctx, c, opts.node)
+	removed, err := admin.RemoveNode(ctx, c, node)
 	if err != nil {
 		return err
 	}
 
 	o := object{{"removed", removed}}
 	if !removed {
-		return out.printNegative(exitRejected, o, "no such node: "+termtext.Quote(opts.node))
+		return out.printNegative(exitRejected, o, "no such node: "+termtext.Quote(node))
 	}
 	return out.print(o, "removed")
 }
 
-type nodeTransferOptions struct {
-	node string // an ID or a label; empty lets the cluster choose
-}
-
 func newNodeTransferCommand(a *app) *cobra.Command {
-	var opts nodeTransferOptions
 	return &cobra.Command{
 		Use:               "transfer [NODE]",
 		Short:             "Transfer leadership",
 		Long:              "Transfer leadership to NODE (an ID or label), or to any up-to-date node.",
 		Example:           "  semctl node transfer node-2",
 		ValidArgsFunction: a.complete(nodeNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.node = optionalArg(args, "")
-			return a.withClient(cmd, opts.run)
-		},
+		RunE:              a.withClient(runNodeTransfer),
 	}
 }
 
-func (opts *nodeTransferOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	if err := admin.TransferLeadership(ctx, c, opts.node); err != nil {
+func runNodeTransfer(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	node := optionalArg(args, "") // an ID or a label; empty lets the cluster choose
+	if err := admin.TransferLeadership(ctx, c, node); err != nil {
 		return err
 	}
 	return out.print(object{{"transferred", true}}, "transferred")

@@ -14,8 +14,7 @@ import (
 )
 
 type pauseOptions struct {
-	name     string
-	glob     bool          // name is a pattern
+	glob     bool          // NAME is a pattern
 	duration time.Duration // 0 resumes
 	group    *string       // nil for the whole semaphore; "" is the default group
 }
@@ -30,17 +29,15 @@ their positions. A new pause cannot shorten an earlier one. TIME 0 resumes.`,
 		SuggestFor:        []string{"resume", "unpause"},
 		Example:           "  semctl pause llm 20s\n  semctl pause llm 1m --group acme\n  semctl pause --glob '*' 24h",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			duration, err := parseArg("time", args[1], durationAtLeast(0))
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			opts.duration, err = parseArg("time", args[1], durationAtLeast(0))
 			if err != nil {
 				return err
 			}
-			opts.name = args[0]
-			opts.duration = duration
 			if opts.glob {
-				return a.withClient(cmd, opts.runGlob)
+				return a.withClient(opts.runGlob)(cmd, args)
 			}
-			return a.withSemaphore(cmd, opts.name, opts.run)
+			return a.withSemaphore(opts.run)(cmd, args)
 		},
 	}
 	anyText := func(s string) (string, error) { return s, nil }
@@ -49,36 +46,37 @@ their positions. A new pause cannot shorten an earlier one. TIME 0 resumes.`,
 	return cmd
 }
 
-func (opts *pauseOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *pauseOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	name := args[0]
 	if opts.group != nil {
-		if err := rejectGroupPattern(ctx, c, opts.name, *opts.group, "to pause all groups, leave out --group"); err != nil {
+		if err := rejectGroupPattern(ctx, c, name, *opts.group, "to pause all groups, leave out --group"); err != nil {
 			return err
 		}
 	}
-	_, infoErr := c.Info(ctx, opts.name) // only for the notice, so any other error does not matter
+	_, infoErr := c.Info(ctx, name) // only for the notice, so any other error does not matter
 	if errors.Is(infoErr, client.ErrUnavailable) {
 		return infoErr
 	}
-	remaining, err := opts.pause(ctx, c, opts.name)
+	remaining, err := opts.pause(ctx, c, name)
 	if err != nil {
 		return err
 	}
 	if errors.Is(infoErr, client.ErrNoSemaphore) {
-		logCreated(out, opts.name)
+		logCreated(out, name)
 	}
-	return opts.print(out, opts.name, remaining)
+	return opts.print(out, name, remaining)
 }
 
-func (opts *pauseOptions) runGlob(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *pauseOptions) runGlob(ctx context.Context, c *client.Client, out *printer, args []string) error {
 	var names []string
-	for name, err := range c.Names(ctx, opts.name) {
+	for name, err := range c.Names(ctx, args[0]) {
 		if err != nil {
 			return err
 		}
 		names = append(names, name)
 	}
 	if len(names) == 0 {
-		return noMatchError(opts.name)
+		return noMatchError(args[0])
 	}
 
 	changed := 0

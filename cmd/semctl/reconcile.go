@@ -11,7 +11,6 @@ import (
 )
 
 type reconcileOptions struct {
-	name     string
 	capacity *int64 // nil unless a semaphore is to be adopted
 }
 
@@ -24,21 +23,18 @@ func newReconcileCommand(a *app) *cobra.Command {
 it straight from Redis, and crashes before it records itself as a holder.`,
 		Example:           "  semctl reconcile backup",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.name = args[0]
-			return a.withSemaphore(cmd, opts.name, opts.run)
-		},
+		RunE:              a.withSemaphore(opts.run),
 	}
 	define(cmd.Flags(), &opts.capacity, "capacity", "", optional(intAtLeast(0)),
 		"adopt a semaphore created directly in Redis, with capacity `n`")
 	return cmd
 }
 
-func (opts *reconcileOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	restored, err := admin.Reconcile(ctx, c, opts.name, opts.capacity)
+func (opts *reconcileOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	restored, err := admin.Reconcile(ctx, c, args[0], opts.capacity)
 	if err != nil {
 		return err
 	}
-	o := object{{"semaphore", opts.name}, {"reconciled", restored}}
+	o := object{{"semaphore", args[0]}, {"reconciled", restored}}
 	return out.print(o, fmt.Sprint("permits restored: ", restored))
 }

@@ -14,11 +14,9 @@ import (
 )
 
 type releaseOptions struct {
-	name   string
-	holder string
-	token  int64  // or client.AnyToken
-	cost   *int64 // nil lets the estimate stand
-	own    bool
+	token int64  // or client.AnyToken
+	cost  *int64 // nil lets the estimate stand
+	own   bool
 }
 
 func newReleaseCommand(a *app) *cobra.Command {
@@ -62,13 +60,11 @@ renewal, and releases nothing if one is renewed.`,
 			case host.host != "" && slices.ContainsFunc([]string{"token", "cost", "own"}, given):
 				return errors.New("--token, --cost and --own do not work with --host")
 			case host.host != "":
-				return a.withClient(cmd, host.run)
+				return a.withClient(host.run)(cmd, args)
 			case slices.ContainsFunc([]string{"include-persist", "dry-run", "yes"}, given):
 				return errors.New("--include-persist, --dry-run and --yes require --host")
 			}
-			opts.name = args[0]
-			opts.holder = args[1]
-			return a.withSemaphore(cmd, opts.name, opts.run)
+			return a.withSemaphore(opts.run)(cmd, args)
 		},
 	}
 	define(cmd.Flags(), &opts.token, "token", "", intAtLeast(1), "release only if the fencing token is `n`")
@@ -81,17 +77,18 @@ renewal, and releases nothing if one is renewed.`,
 	return cmd
 }
 
-func (opts *releaseOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	result, err := c.Release(ctx, opts.name, opts.holder, opts.token, client.ReleaseOptions{Force: !opts.own, Cost: opts.cost})
+func (opts *releaseOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	name, holder := args[0], args[1]
+	result, err := c.Release(ctx, name, holder, opts.token, client.ReleaseOptions{Force: !opts.own, Cost: opts.cost})
 	if err != nil {
 		return err
 	}
 
-	o := object{{"semaphore", opts.name}, {"holder", opts.holder}}
+	o := object{{"semaphore", name}, {"holder", holder}}
 	switch result {
 	case client.NotFound:
 		o = o.with(wire.Release{Released: new(false)})
-		return out.printNegative(exitRejected, o, notHeld(opts.holder, opts.token))
+		return out.printNegative(exitRejected, o, notHeld(holder, opts.token))
 	case client.MaybeRemoved:
 		return out.print(o.with(wire.Release{Released: nil}), "no longer held")
 	default:

@@ -12,8 +12,6 @@ import (
 )
 
 type renewOptions struct {
-	name    string
-	holder  string
 	token   int64         // or client.AnyToken
 	lease   time.Duration // 0 keeps the previous one
 	persist bool
@@ -27,14 +25,8 @@ func newRenewCommand(a *app) *cobra.Command {
 		Long:              "Restart a holder's lease. Exits with status 1 if the holder has no permit.",
 		Example:           "  semctl renew backup job-1 --lease 10m",
 		ValidArgsFunction: a.complete(semaphoreNames, holderIDs),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := conflicts(cmd, "lease", "persist"); err != nil {
-				return err
-			}
-			opts.name = args[0]
-			opts.holder = args[1]
-			return a.withSemaphore(cmd, opts.name, opts.run)
-		},
+		PreRunE:           func(cmd *cobra.Command, _ []string) error { return conflicts(cmd, "lease", "persist") },
+		RunE:              a.withSemaphore(opts.run),
 	}
 	define(cmd.Flags(), &opts.lease, "lease", "", durationAtLeast(time.Millisecond),
 		"`time` until the permit expires (default: the previous lease)")
@@ -43,17 +35,18 @@ func newRenewCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-func (opts *renewOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *renewOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	name, holder := args[0], args[1]
 	lease := opts.lease
 	if opts.persist {
 		lease = client.Forever
 	}
-	renewal, err := c.Renew(ctx, opts.name, opts.holder, opts.token, lease)
+	renewal, err := c.Renew(ctx, name, holder, opts.token, lease)
 	if err != nil {
 		return err
 	}
 
-	o := object{{"semaphore", opts.name}, {"holder", opts.holder}, {"renewed", renewal.Lease != 0}}
+	o := object{{"semaphore", name}, {"holder", holder}, {"renewed", renewal.Lease != 0}}
 	o = o.with(wire.Renewal{LeaseMS: millis(renewal.Lease), LeaseReason: wireReason(renewal.Reason)})
 
 	// Name the reason, unless it says nothing new.
@@ -64,7 +57,7 @@ func (opts *renewOptions) run(ctx context.Context, c *client.Client, out *printe
 
 	switch renewal.Lease {
 	case 0:
-		return out.printNegative(exitRejected, o, notHeld(opts.holder, opts.token)+reason)
+		return out.printNegative(exitRejected, o, notHeld(holder, opts.token)+reason)
 	case client.Forever:
 		return out.print(o, "renewed; never expires")
 	default:

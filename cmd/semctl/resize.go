@@ -66,7 +66,7 @@ func newResizeCommand(a *app) *cobra.Command {
 			if opts.glob {
 				return a.withSettings(cmd, opts.runGlob)
 			}
-			return a.withSemaphore(cmd, opts.name, opts.run)
+			return a.withSemaphore(opts.run)(cmd, args)
 		},
 	}
 	flags := cmd.Flags()
@@ -107,7 +107,7 @@ func (opts *resizeOptions) parse(args []string) (err error) {
 	return nil
 }
 
-func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *printer, _ []string) error {
 	// Only the notice needs this, so a user who may not read the semaphore can still resize it.
 	before, err := c.Info(ctx, opts.name)
 	switch {

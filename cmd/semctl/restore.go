@@ -32,17 +32,15 @@ of a running cluster. "-" is standard input, and needs --yes.
 Exits with status 1 and changes nothing if the backup is damaged or too large,
 or if permits are held and --force is not set.`,
 		Example: "  semctl restore semserver.backup",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.path = args[0]
-			return a.withClient(cmd, opts.run)
-		},
+		RunE:    a.withClient(opts.run),
 	}
 	cmd.Flags().BoolVar(&opts.force, "force", false, "restore even if permits are held; holders that are not in the backup lose them")
 	opts.confirm.define(cmd)
 	return cmd
 }
 
-func (opts *restoreOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func (opts *restoreOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	opts.path = args[0]
 	source := describeFile(opts.path, "standard input")
 	info, err := opts.confirmAndRestore(ctx, c)
 	switch {

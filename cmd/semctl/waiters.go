@@ -10,29 +10,22 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-type waitersOptions struct {
-	name string
-}
-
 func newWaitersCommand(a *app) *cobra.Command {
-	var opts waitersOptions
 	return &cobra.Command{
 		Use:               "waiters NAME",
 		Short:             "List the queue of a semaphore, and why each request waits",
 		Example:           "  semctl waiters backup",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.name = args[0]
-			return a.withSemaphore(cmd, opts.name, opts.run)
-		},
+		RunE:              a.withSemaphore(runWaiters),
 	}
 }
 
-func (opts *waitersOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+func runWaiters(ctx context.Context, c *client.Client, out *printer, args []string) error {
+	name := args[0]
 	var reasons waitReasons
 	if !out.json {
 		// The list is useful without the reasons, which need further permissions.
-		err := reasons.read(ctx, c, opts.name)
+		err := reasons.read(ctx, c, name)
 		if err != nil && !errors.Is(err, &client.Error{Code: "NOPERM"}) {
 			return err
 		}
@@ -52,7 +45,7 @@ func (opts *waitersOptions) run(ctx context.Context, c *client.Client, out *prin
 		row:    waiterRow,
 		object: waiterObject,
 	}
-	return list.print(out, c.Waiters(ctx, opts.name))
+	return list.print(out, c.Waiters(ctx, name))
 }
 
 // waitReasons says why the requests of a semaphore wait. All requests of a group wait for the same reason.
