@@ -129,8 +129,7 @@ func readSettingsFile(path string) ([]semfile.Entry, error) {
 // parsesAs reports whether parse accepts the file at path. It lets apply and restore recognize each other's files.
 func parsesAs[T any](path string, parse func(io.Reader) (T, error)) bool {
 	// A stream cannot be read a second time.
-	stat, err := os.Stat(path)
-	if path == "-" || err != nil || !stat.Mode().IsRegular() {
+	if path == "-" || !isRegularFile(path) {
 		return false
 	}
 
@@ -167,7 +166,7 @@ func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out 
 				return err
 			}
 		}
-		logEndedHolders(ctx, out, plan.HoldLimits(), true)
+		logEndedHolders(ctx, out, plan.HoldLimits, true)
 		report.logSummary(plan, true)
 
 		differs := len(plan.Updates) > 0 || hasUnlisted || opts.hasUnlistedGroups(plan)
@@ -184,7 +183,7 @@ func (opts *applyOptions) run(ctx context.Context, server *settings.Server, out 
 		}
 	}
 
-	logEndedHolders(ctx, out, plan.HoldLimits(), false)
+	logEndedHolders(ctx, out, plan.HoldLimits, false)
 	unknown, err := plan.Apply(ctx, report.print)
 	if err != nil {
 		return explainPartial(out, err, report.created+report.updated, unknown, "apply the file again")

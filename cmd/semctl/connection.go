@@ -102,7 +102,7 @@ func (c *connectionFlags) config() (cfg client.Config, err error) {
 	if c.useTLS || c.tlsCA != "" || c.tlsCert != "" {
 		cfg.TLS, err = c.tlsConfig()
 	}
-	if info, err := os.Stat(c.tlsCA); err == nil && info.Mode().IsRegular() {
+	if isRegularFile(c.tlsCA) {
 		cfg.CAFile = c.tlsCA // a regular file, unlike a pipe, can be read again for each connection
 	}
 	return cfg, err
@@ -150,8 +150,7 @@ func (c *connectionFlags) setPassword(cfg *client.Config) error {
 
 	// Pass a regular file by its path. The client then reads it for each connection, so a long job survives a
 	// change of the password. A pipe can be read only once, so pass the password that was just read.
-	info, err := os.Stat(c.passwordFile)
-	if err == nil && info.Mode().IsRegular() {
+	if isRegularFile(c.passwordFile) {
 		cfg.PasswordFile = c.passwordFile
 	} else {
 		cfg.Password = password
@@ -195,4 +194,9 @@ func readCertPool(flag, path string) (*x509.CertPool, error) {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
 	return pool, nil
+}
+
+func isRegularFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
 }

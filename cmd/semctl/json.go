@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/settings"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 	"github.com/semserver/semserver/internal/wire"
-	"github.com/semserver/semserver/semaphore"
 )
 
 // object is a JSON object whose members keep their order. Its string values may hold arbitrary bytes, which
@@ -99,7 +99,7 @@ func waiterObject(w client.WaiterInfo) object {
 }
 
 func groupObject(g client.GroupInfo) object {
-	own := wire.NewBuckets(optionalRate(g.OwnRate), optionalRate(g.OwnBudget))
+	own := wire.NewBuckets(settings.OptionalRate(g.OwnRate), settings.OptionalRate(g.OwnBudget))
 	return objectOf(wire.Group{
 		Group:           g.Group,
 		InUse:           g.InUse,
@@ -109,19 +109,12 @@ func groupObject(g client.GroupInfo) object {
 		WaitReason:      string(g.WaitReason),
 		PausedMS:        millis(g.Paused),
 		NextStartMS:     millis(g.NextStart),
-		Buckets:         wire.NewBuckets(optionalRate(g.Rate), optionalRate(g.Budget)),
+		Buckets:         wire.NewBuckets(settings.OptionalRate(g.Rate), settings.OptionalRate(g.Budget)),
 		BudgetAvailable: g.BudgetAvailable,
 		OwnLimit:        g.OwnLimit,
 		OwnRate:         own.Rate,
 		OwnBudget:       own.Budget,
 	})
-}
-
-func optionalRate(rate *client.Rate) semaphore.OptionalRate {
-	if rate == nil {
-		return semaphore.OptionalRate{}
-	}
-	return semaphore.OptionalRate{Set: true, Amount: rate.Amount, Period: rate.Period, Burst: rate.Burst}
 }
 
 func wireGrant(p *client.Permit) wire.Grant {

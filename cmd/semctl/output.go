@@ -156,34 +156,21 @@ type listing[T any] struct {
 	object func(T) object // formats an item for --json
 }
 
+// print prints each object as it arrives. A table must wait for all items, because they determine the widths of its columns.
 func (l listing[T]) print(out *printer, items iter.Seq2[T, error]) error {
-	if out.json {
-		return l.printObjects(out, items)
-	}
-	return l.printTable(out, items)
-}
-
-// printObjects prints each item as it arrives.
-func (l listing[T]) printObjects(out *printer, items iter.Seq2[T, error]) error {
-	for item, err := range items {
-		if err != nil {
-			return err
-		}
-		if err := out.printJSON(l.object(item)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// printTable first reads all items, because they determine the widths of the columns.
-func (l listing[T]) printTable(out *printer, items iter.Seq2[T, error]) error {
 	var rows []row
 	for item, err := range items {
 		if err != nil {
 			return err
 		}
-		rows = append(rows, l.row(item))
+		if !out.json {
+			rows = append(rows, l.row(item))
+		} else if err := out.printJSON(l.object(item)); err != nil {
+			return err
+		}
+	}
+	if out.json {
+		return nil
 	}
 	if len(rows) == 0 {
 		out.note(l.empty)

@@ -202,7 +202,7 @@ func (opts *proxyOptions) validate(cmd *cobra.Command) (err error) {
 	case !given("group-hash") && secretName.MatchString(headers.Group):
 		return fmt.Errorf("--group-header %s may hold a secret, which the list of groups would reveal; "+
 			"add --group-hash, or --group-hash=false if it holds none", headers.Group)
-	case opts.pauseOn429 == "group" && !opts.hasGroups():
+	case opts.pauseOn429 == "group" && headers.Group == "" && opts.request.group == "":
 		return errors.New("--pause-on-429 group requires --group-header or --group")
 	case opts.pauseOn429 == "off" && given("max-pause"):
 		return errors.New("--max-pause requires --pause-on-429")
@@ -243,10 +243,6 @@ func reachesListener(upstream *url.URL, listen string) bool {
 	loopback := []string{"localhost", "127.0.0.1"}
 	acceptsLoopback := host == "" || host == "0.0.0.0" || slices.Contains(loopback, host)
 	return upstream.Hostname() == host || acceptsLoopback && slices.Contains(loopback, upstream.Hostname())
-}
-
-func (opts *proxyOptions) hasGroups() bool {
-	return opts.config.Headers.Group != "" || opts.request.group != ""
 }
 
 func (opts *proxyOptions) failsOpen() bool { return opts.onUnavailable == "forward" }

@@ -169,7 +169,7 @@ func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server,
 		return fmt.Errorf("%w; nothing was changed", err)
 	}
 
-	logEndedHolders(ctx, out, plan.HoldLimits(), opts.dryRun)
+	logEndedHolders(ctx, out, plan.HoldLimits, opts.dryRun)
 
 	report := &resizeReport{out: out}
 	if opts.dryRun {
@@ -232,7 +232,7 @@ func (r *resizeReport) logSummary(plan *settings.ResizePlan, opts *resizeOptions
 		{"permanent", r.permanent},
 	}, text)
 
-	if plan.OverrulesClients() {
+	if plan.OverrulesClients {
 		opts.logOverruled(r.out)
 	}
 }

@@ -35,10 +35,10 @@ func settingsOf(s client.Settings) semaphore.Settings {
 		Idle:        optionalDuration(s.Idle),
 		GroupLimit:  optionalInt(s.GroupLimit),
 		MaxWaiters:  optionalInt(s.MaxWaiters),
-		Rate:        optionalRate(s.Rate),
-		Budget:      optionalRate(s.Budget),
-		GroupRate:   optionalRate(s.GroupRate),
-		GroupBudget: optionalRate(s.GroupBudget),
+		Rate:        OptionalRate(s.Rate),
+		Budget:      OptionalRate(s.Budget),
+		GroupRate:   OptionalRate(s.GroupRate),
+		GroupBudget: OptionalRate(s.GroupBudget),
 	}
 }
 
@@ -46,8 +46,8 @@ func settingsOf(s client.Settings) semaphore.Settings {
 func GroupValues(info client.GroupInfo) []semfile.Value {
 	g := groupOf(info)
 	g.Weight = semaphore.SomeInt(info.Weight)
-	g.Rate = optionalRate(info.Rate)
-	g.Budget = optionalRate(info.Budget)
+	g.Rate = OptionalRate(info.Rate)
+	g.Budget = OptionalRate(info.Budget)
 	if info.Limit != client.NoLimit {
 		g.Limit = semaphore.SomeInt(info.Limit)
 	}
@@ -78,8 +78,8 @@ func groupOf(info client.GroupInfo) semfile.Group {
 		Name:    info.Group,
 		Literal: semfile.LooksLikePattern(info.Group),
 		Weight:  semaphore.SomeInt(info.Weight),
-		Rate:    optionalRate(info.OwnRate),
-		Budget:  optionalRate(info.OwnBudget),
+		Rate:    OptionalRate(info.OwnRate),
+		Budget:  OptionalRate(info.OwnBudget),
 	}
 	if info.OwnLimit != client.NoLimit {
 		g.Limit = semaphore.SomeInt(info.OwnLimit)
@@ -140,7 +140,8 @@ func optionalInt(n *int64) semaphore.OptionalInt {
 	return semaphore.SomeInt(*n)
 }
 
-func optionalRate(r *client.Rate) semaphore.OptionalRate {
+// OptionalRate converts a rate of package client, which is nil if it is unset.
+func OptionalRate(r *client.Rate) semaphore.OptionalRate {
 	if r == nil {
 		return semaphore.OptionalRate{}
 	}

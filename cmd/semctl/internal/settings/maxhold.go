@@ -32,22 +32,6 @@ func appendHoldLimit(limits []HoldLimit, c *client.Client, before *Semaphore, af
 	return append(limits, HoldLimit{Name: before.Name, MaxHold: to, client: c})
 }
 
-// HoldLimits returns those of the plan.
-func (p *Plan) HoldLimits() (limits []HoldLimit) {
-	for _, update := range p.Updates {
-		limits = appendHoldLimit(limits, p.server.client, update.before, update.want)
-	}
-	return limits
-}
-
-// HoldLimits returns those of the plan.
-func (p *ResizePlan) HoldLimits() (limits []HoldLimit) {
-	for _, info := range p.targets {
-		limits = appendHoldLimit(limits, p.server.client, newSemaphore(*info), p.resize.result(*info))
-	}
-	return limits
-}
-
 // HoldLimitsOf returns that of a change to one semaphore, if it has one.
 func HoldLimitsOf(c *client.Client, before client.Info, changes client.Settings) []HoldLimit {
 	after := semfile.Entry{Settings: settingsOf(changes)}

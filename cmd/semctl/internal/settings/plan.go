@@ -12,10 +12,11 @@ import (
 
 // Plan is what it takes to make a server match a file.
 type Plan struct {
-	Updates   []Update // in the order of the file
-	Unchanged int      // entries that match already
-	Kept      []Kept
-	MinToken  int64 // the highest token floor that is raised, or 0
+	Updates    []Update // in the order of the file
+	Unchanged  int      // entries that match already
+	Kept       []Kept
+	MinToken   int64 // the highest token floor that is raised, or 0
+	HoldLimits []HoldLimit
 
 	server *Server
 }
@@ -125,6 +126,7 @@ func (p *Plan) add(before *Semaphore, want semfile.Entry) {
 	}
 	p.Updates = append(p.Updates, update)
 	p.MinToken = max(p.MinToken, update.minToken())
+	p.HoldLimits = appendHoldLimit(p.HoldLimits, p.server.client, before, want)
 }
 
 // minToken returns the floor that the update raises the tokens to, or 0 if they are high enough.
@@ -167,15 +169,14 @@ func (s *Server) apply(ctx context.Context, u Update, interrupted func() error) 
 			return s.stoppedHalfway(ctx, u, err)
 		}
 
-		confirmed, err := step.run(ctx, s.client)
+		failed, err := step.run(ctx, s.client)
 		if err == nil {
 			continue
 		}
-		failed := step.commands[confirmed]
-		err = blame(failed.position, failed.name, err)
+		err = blame(step.commands[failed].position, u.Name, err)
 
 		switch {
-		case i == 0 && confirmed == 0 && isUnanswered(err):
+		case i == 0 && failed == 0 && isUnanswered(err):
 			return outcome[Diff]{err: err}
 		case errors.Is(err, client.ErrUncertain):
 			return outcome[Diff]{unknown: u.Name, err: err}

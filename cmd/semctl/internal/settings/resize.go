@@ -34,6 +34,9 @@ type ResizePlan struct {
 	Unchanged int    // semaphores that have the new values already
 	Spared    int    // semaphores that From excludes
 
+	HoldLimits       []HoldLimit
+	OverrulesClients bool // of any semaphore
+
 	resize  Resize
 	targets []*client.Info // the semaphore of each Diff, as it was read
 	server  *Server
@@ -67,6 +70,8 @@ func (s *Server) PlanResize(ctx context.Context, r Resize) (*ResizePlan, error) 
 		default:
 			plan.Diffs = append(plan.Diffs, diff)
 			plan.targets = append(plan.targets, info)
+			plan.HoldLimits = appendHoldLimit(plan.HoldLimits, s.client, newSemaphore(*info), r.result(*info))
+			plan.OverrulesClients = plan.OverrulesClients || OverrulesClients(*info, r.Capacity)
 		}
 	}
 	return plan, nil
@@ -88,11 +93,6 @@ func withoutReply(info client.Info) *client.Info {
 // capacity away from its clients.
 func OverrulesClients(info client.Info, capacity int64) bool {
 	return capacity != client.KeepCapacity && info.CapacitySource == client.CapacityFromClients
-}
-
-// OverrulesClients reports whether the plan overrules the clients of any semaphore.
-func (p *ResizePlan) OverrulesClients() bool {
-	return slices.ContainsFunc(p.targets, func(info *client.Info) bool { return OverrulesClients(*info, p.resize.Capacity) })
 }
 
 func (r Resize) spares(info client.Info) bool { return r.From != nil && info.Capacity != *r.From }

@@ -73,8 +73,8 @@ func (u Update) steps() []step {
 type step struct {
 	commands []command // at least one
 
-	// run sends the commands, and returns how many the server has confirmed. An error belongs to the next one.
-	run func(ctx context.Context, c *client.Client) (confirmed int, err error)
+	// run sends the commands. An error belongs to the one at the index failed, and the server has confirmed those before it.
+	run func(ctx context.Context, c *client.Client) (failed int, err error)
 
 	// interruptible marks the later steps of a long list of groups. Other updates are short enough to be finished.
 	interruptible bool
@@ -87,30 +87,23 @@ type command struct {
 	change   admin.Change
 }
 
-// singleStep returns the step for one command that concerns the whole semaphore.
-func (u Update) singleStep(change admin.Change, send func(context.Context, *client.Client) error) step {
+func (u Update) createStep(capacity int64, options client.CreateOptions) step {
 	return step{
-		commands: []command{{name: u.Name, position: u.want.Position, change: change}},
+		commands: []command{{u.Name, u.want.Position, admin.CreateChange(u.Name, capacity, options)}},
 		run: func(ctx context.Context, c *client.Client) (int, error) {
-			if err := send(ctx, c); err != nil {
-				return 0, err
-			}
-			return 1, nil
+			return 0, c.Create(ctx, u.Name, capacity, options)
 		},
 	}
 }
 
-func (u Update) createStep(capacity int64, options client.CreateOptions) step {
-	return u.singleStep(admin.CreateChange(u.Name, capacity, options), func(ctx context.Context, c *client.Client) error {
-		return c.Create(ctx, u.Name, capacity, options)
-	})
-}
-
 func (u Update) resizeStep(capacity int64, settings client.Settings) step {
-	return u.singleStep(admin.ResizeChange(u.Name, capacity, settings), func(ctx context.Context, c *client.Client) error {
-		_, err := c.Resize(ctx, u.Name, capacity, settings)
-		return err
-	})
+	return step{
+		commands: []command{{u.Name, u.want.Position, admin.ResizeChange(u.Name, capacity, settings)}},
+		run: func(ctx context.Context, c *client.Client) (int, error) {
+			_, err := c.Resize(ctx, u.Name, capacity, settings)
+			return 0, err
+		},
+	}
 }
 
 // groupCommand is a change of one group.
