@@ -44,8 +44,9 @@ func (g *Group) keys() []key {
 type key struct {
 	name    string
 	parse   func(text string) error
-	format  func() string // "" if the key is left out
-	implied bool          // see Value.Implied
+	isSet   bool   // otherwise the key is left out
+	text    string // the field's value when the table was made
+	implied bool   // see Value.Implied
 }
 
 func intKey(name string, field *semaphore.OptionalInt, parse func(string) (int64, error)) []key {
@@ -56,12 +57,8 @@ func intKey(name string, field *semaphore.OptionalInt, parse func(string) (int64
 			*field = semaphore.SomeInt(n)
 			return err
 		},
-		format: func() string {
-			if !field.Set {
-				return ""
-			}
-			return strconv.FormatInt(field.Value, 10)
-		},
+		isSet: field.Set,
+		text:  strconv.FormatInt(field.Value, 10),
 	}}
 }
 
@@ -86,12 +83,8 @@ func durationKey(name string, field *semaphore.OptionalDuration) []key {
 			*field = semaphore.Some(d)
 			return err
 		},
-		format: func() string {
-			if !field.Set {
-				return ""
-			}
-			return FormatDuration(field.Value)
-		},
+		isSet: field.Set,
+		text:  FormatDuration(field.Value),
 	}}
 }
 
@@ -102,12 +95,8 @@ func tokenKey(name string, field *int64) []key {
 			*field, err = ParseMinToken(text)
 			return err
 		},
-		format: func() string {
-			if *field == 0 {
-				return ""
-			}
-			return strconv.FormatInt(*field, 10)
-		},
+		isSet: *field != 0,
+		text:  strconv.FormatInt(*field, 10),
 	}}
 }
 
@@ -120,12 +109,8 @@ func bucketKeys(name string, field *semaphore.OptionalRate, newBucket func(int64
 			*field = newBucket(amount, period, 0)
 			return err
 		},
-		format: func() string {
-			if !field.Set {
-				return ""
-			}
-			return formatRate(field.Amount, field.Period)
-		},
+		isSet: field.Set,
+		text:  formatRate(field.Amount, field.Period),
 	}
 
 	isDefault := field.Burst == newBucket(field.Amount, field.Period, 0).Burst
@@ -142,12 +127,8 @@ func bucketKeys(name string, field *semaphore.OptionalRate, newBucket func(int64
 			field.Burst, err = ParseAmount(text)
 			return err
 		},
-		format: func() string {
-			if field.Amount == 0 {
-				return ""
-			}
-			return strconv.FormatInt(field.Burst, 10)
-		},
+		isSet: field.Amount != 0,
+		text:  strconv.FormatInt(field.Burst, 10),
 	}
 	return []key{bucket, burst}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strconv"
 	"unicode/utf8"
 )
@@ -17,6 +16,17 @@ import (
 func Write(w io.Writer, entries []Entry) error {
 	out := bufio.NewWriter(w) // keeps the first error for Flush
 	printf := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format, args...) }
+	writeItem := func(indent, name string, literal bool, values []Value) {
+		printf("%s- name: %s\n", indent, formatName(name))
+		if literal {
+			printf("%s  %s: true\n", indent, literalKey)
+		}
+		for _, v := range values {
+			if !v.Implied {
+				printf("%s  %s: %s\n", indent, v.Key, v.Text)
+			}
+		}
+	}
 
 	if len(entries) == 0 {
 		printf("%s: []\n", Section)
@@ -24,25 +34,12 @@ func Write(w io.Writer, entries []Entry) error {
 		printf("%s:\n", Section)
 	}
 	for _, e := range entries {
-		printf("  - name: %s\n", formatName(e.Name))
-		if e.Literal {
-			printf("    %s: true\n", literalKey)
-		}
-		for _, v := range withoutImplied(e.Values()) {
-			printf("    %s: %s\n", v.Key, v.Text)
-		}
-
+		writeItem("  ", e.Name, e.Literal, e.Values())
 		if len(e.Groups) > 0 {
 			printf("    groups:\n")
 		}
 		for _, g := range e.Groups {
-			printf("      - name: %s\n", formatName(g.Name))
-			if g.Literal {
-				printf("        %s: true\n", literalKey)
-			}
-			for _, v := range withoutImplied(g.Values()) {
-				printf("        %s: %s\n", v.Key, v.Text)
-			}
+			writeItem("      ", g.Name, g.Literal, g.Values())
 		}
 	}
 	return out.Flush()
@@ -57,10 +54,6 @@ type Value struct {
 	Implied bool
 }
 
-func withoutImplied(all []Value) []Value {
-	return slices.DeleteFunc(all, func(v Value) bool { return v.Implied })
-}
-
 // Values returns the values of the entry, apart from its name and its groups.
 func (e Entry) Values() []Value { return values(e.keys()) }
 
@@ -70,8 +63,8 @@ func (g Group) Values() []Value { return values(g.keys()) }
 func values(keys []key) []Value {
 	var result []Value
 	for _, k := range keys {
-		if text := k.format(); text != "" {
-			result = append(result, Value{Key: k.name, Text: text, Implied: k.implied})
+		if k.isSet {
+			result = append(result, Value{Key: k.name, Text: k.text, Implied: k.implied})
 		}
 	}
 	return result
