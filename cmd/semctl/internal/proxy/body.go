@@ -47,10 +47,6 @@ func expectsBody(r *http.Request) bool {
 	return r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodPatch
 }
 
-func newCallerBody(w http.ResponseWriter, r *http.Request, timeout time.Duration) *callerBody {
-	return &callerBody{source: r.Body, controller: http.NewResponseController(w), timeout: timeout}
-}
-
 // beginForwarding prepares the body of r for the transport.
 func (b *callerBody) beginForwarding(r *http.Request) {
 	b.forwarding = true

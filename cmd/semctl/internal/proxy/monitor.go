@@ -38,6 +38,12 @@ func newMetrics() *metrics {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	factory := promauto.With(prometheus.WrapRegistererWithPrefix("semctl_proxy_", registry))
+	counter := func(name, help string) prometheus.Counter {
+		return factory.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+	}
+	gauge := func(name, help string) prometheus.Gauge {
+		return factory.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
+	}
 
 	m := &metrics{
 		registry: registry,
@@ -45,43 +51,22 @@ func newMetrics() *metrics {
 			Name: "requests_total",
 			Help: "Requests, by how their wait for a permit ended.",
 		}, []string{"result"}),
-		waiting: factory.NewGauge(prometheus.GaugeOpts{
-			Name: "waiting_requests",
-			Help: "Requests that wait for their body or for a permit.",
-		}),
+		waiting: gauge("waiting_requests", "Requests that wait for their body or for a permit."),
 		waitSeconds: factory.NewHistogram(prometheus.HistogramOpts{
 			Name:    "wait_seconds",
 			Help:    "Time until a request got its permits or was rejected.",
 			Buckets: []float64{0.001, 0.005, 0.025, 0.1, 0.5, 1, 2.5, 5, 10, 30, 60, 300},
 		}),
-		active: factory.NewGauge(prometheus.GaugeOpts{
-			Name: "active_requests",
-			Help: "Requests that are being forwarded, other than exempt ones.",
-		}),
-		lost: factory.NewCounter(prometheus.CounterOpts{
-			Name: "lost_permits_total",
-			Help: "Forwarded requests that were canceled because they lost a permit.",
-		}),
+		active: gauge("active_requests", "Requests that are being forwarded, other than exempt ones."),
+		lost:   counter("lost_permits_total", "Forwarded requests that were canceled because they lost a permit."),
 		responses: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "upstream_responses_total",
 			Help: "Responses of the upstream, by HTTP status.",
 		}, []string{"code"}),
-		upstreamErrors: factory.NewCounter(prometheus.CounterOpts{
-			Name: "upstream_errors_total",
-			Help: "Requests to which the upstream sent no response, or only a part of one.",
-		}),
-		pauses: factory.NewCounter(prometheus.CounterOpts{
-			Name: "pauses_total",
-			Help: "Pauses that the upstream has asked for, as with a 429.",
-		}),
-		usageTokens: factory.NewCounter(prometheus.CounterOpts{
-			Name: "usage_tokens_total",
-			Help: "LLM tokens that the upstream has reported, with --cost-from-usage.",
-		}),
-		missingUsage: factory.NewCounter(prometheus.CounterOpts{
-			Name: "missing_usage_total",
-			Help: "Calls that have ended without a usage, with --cost-from-usage.",
-		}),
+		upstreamErrors: counter("upstream_errors_total", "Requests to which the upstream sent no response, or only a part of one."),
+		pauses:         counter("pauses_total", "Pauses that the upstream has asked for, as with a 429."),
+		usageTokens:    counter("usage_tokens_total", "LLM tokens that the upstream has reported, with --cost-from-usage."),
+		missingUsage:   counter("missing_usage_total", "Calls that have ended without a usage, with --cost-from-usage."),
 	}
 
 	// Export each result from the start. Otherwise rate() would miss its first increase.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/client/semhttp"
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -91,10 +92,8 @@ func (c *checker) run(ctx context.Context, repeat bool) {
 			}
 		}
 
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, checkInterval, nil) {
 			return
-		case <-time.After(checkInterval):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/loglimit"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 const (
@@ -184,10 +185,7 @@ func (s *sender) send(r *http.Request, body *bodyCopy, roundTrip func(*http.Requ
 			return nil, errors.New("the upstream has refused a request, and the proxy has no copy of its body")
 		}
 
-		select {
-		case <-time.After(time.Duration(refusals) * refusalDelay):
-		case <-r.Context().Done():
-		}
+		wakeup.Sleep(r.Context(), time.Duration(refusals)*refusalDelay, nil)
 		if err := checkCaller(r); err != nil {
 			return nil, err
 		}

@@ -233,25 +233,18 @@ func (p *progress) inspect(ctx context.Context, holder string) (queueState, erro
 	}
 
 	queue := queueState{position: position, info: info, reason: info.WaitReason, nextStart: info.NextStart}
-	if group, found := p.findGroup(ctx, info); found {
-		queue.reason = group.WaitReason
-		queue.nextStart = max(info.NextStart, group.NextStart)
+
+	// The request's group can wait for another reason than the other groups. The report can do without it, for example if the
+	// user may not list groups.
+	if p.cfg.Group != "" || info.Groups > 1 {
+		if group, found, _ := p.client.FindGroup(ctx, p.claim.Name, p.cfg.Group); found {
+			queue.reason = group.WaitReason
+			queue.nextStart = max(info.NextStart, group.NextStart)
+		}
 	}
 
 	queue.holders, err = p.client.FirstHolders(ctx, p.claim.Name, int(min(shownHolders, info.Holders)))
 	return queue, err
-}
-
-// findGroup looks for the request's group, which can wait for another reason than the other groups. The report can
-// do without it, so findGroup gives up if the user may not list groups.
-func (p *progress) findGroup(ctx context.Context, info client.Info) (group client.GroupInfo, found bool) {
-	usesGroups := p.cfg.Group != "" || info.Groups > 1
-	if !usesGroups {
-		return client.GroupInfo{}, false
-	}
-
-	group, found, _ = p.client.FindGroup(ctx, p.claim.Name, p.cfg.Group)
-	return group, found
 }
 
 // waiters returns the length of the queue. It is at least the position, so that a report never says "position 5
