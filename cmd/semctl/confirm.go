@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/cmd/internal/startup"
 )
 
 // confirmation is the --yes flag of a destructive command.
@@ -28,7 +30,7 @@ func (c *confirmation) ask(ctx context.Context, operation string) error {
 	}
 
 	fmt.Fprintf(os.Stderr, "Really %s? [y/N] ", operation)
-	line, err := readLine(ctx)
+	line, err := startup.Await(ctx, func() (string, error) { return bufio.NewReader(os.Stdin).ReadString('\n') })
 	answer := strings.ToLower(strings.TrimSpace(line))
 	if err != nil {
 		fmt.Fprintln(os.Stderr) // the user has not ended the line
@@ -42,24 +44,5 @@ func (c *confirmation) ask(ctx context.Context, operation string) error {
 		return context.Cause(ctx)
 	default:
 		return exitErrorf(exitUsage, "canceled")
-	}
-}
-
-// readLine reads a line from stdin, unless ctx ends first. The read cannot be interrupted, so it then lasts until
-// semctl exits.
-func readLine(ctx context.Context) (string, error) {
-	var line string
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		line, err = bufio.NewReader(os.Stdin).ReadString('\n')
-		done <- err
-	}()
-
-	select {
-	case err := <-done:
-		return line, err
-	case <-ctx.Done():
-		return "", ctx.Err()
 	}
 }

@@ -107,7 +107,11 @@ func (a *app) open() error {
 	a.serveHTTP(registry)
 
 	serverConfig := a.cfg.server
-	if err := a.openBackend(registry, &serverConfig); err != nil {
+	openBackend := a.openCluster
+	if a.cfg.redisMode() {
+		openBackend = a.openRedis
+	}
+	if err := openBackend(registry, &serverConfig); err != nil {
 		return err
 	}
 	backend := a.backend

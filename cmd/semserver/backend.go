@@ -27,14 +27,7 @@ type backend interface {
 	Close() error
 }
 
-// openBackend sets a.backend, and adds the backend's hooks to the server's configuration.
-func (a *app) openBackend(registry prometheus.Registerer, serverConfig *server.Config) error {
-	if a.cfg.redisMode() {
-		return a.openRedis(registry, serverConfig)
-	}
-	return a.openCluster(registry, serverConfig)
-}
-
+// openCluster sets a.backend, and adds the backend's hooks to the server's configuration. So does openRedis.
 func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.Config) error {
 	cfg := a.cfg.cluster
 	cfg.Metrics = cluster.NewMetrics(registry)

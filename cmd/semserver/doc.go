@@ -12,7 +12,7 @@
 //  3. Open the backend: a cluster node, or a connection to Redis (backend.go).
 //  4. Listen for clients. Their requests wait until the backend is ready.
 //
-// SIGHUP reads the files again (reload.go). The function reloadable lists the settings that can change without a restart.
+// SIGHUP reads the files again (reload.go). reloadConfig applies the settings that can change without a restart.
 //
 // To add a setting, add a field to the owning package's Config and a line to flags.go. Then run
 //

@@ -11,15 +11,6 @@ import (
 	"github.com/semserver/semserver/cmd/internal/semfile"
 )
 
-// reloadable returns the keys of the configuration file that take effect without a restart. Each function applies its
-// setting from fresh, which is valid as a whole. Only run's goroutine calls them.
-func reloadable() map[string]func(a *app, fresh *config) {
-	return map[string]func(a *app, fresh *config){
-		"log-level":     func(a *app, fresh *config) { a.cfg.level.Set(parseLevel(fresh.logLevel)) },
-		semfile.Section: func(a *app, fresh *config) { a.server.Sessions().SetTemplates(fresh.server.Templates) },
-	}
-}
-
 // reload handles SIGHUP. The parts are independent. Each logs its result, and keeps its old values if a file is invalid.
 func (a *app) reload() {
 	a.cfg.log.Info("reloading")
@@ -34,8 +25,8 @@ func (a *app) reload() {
 	a.reloadConfig()
 }
 
-// reloadConfig applies the reloadable settings, and names the other ones that have changed. It logs no values,
-// because --redis may contain a password.
+// reloadConfig applies the settings that take effect without a restart, and names the other ones that have changed. It logs
+// no values, because --redis may contain a password.
 func (a *app) reloadConfig() {
 	log := a.cfg.log
 	fresh, err := a.reread()
@@ -46,12 +37,15 @@ func (a *app) reloadConfig() {
 
 	var applied, needRestart []string
 	for _, key := range changedKeys(a.inEffect, fresh.fromFile) {
-		apply, ok := reloadable()[key]
-		if !ok {
+		switch key {
+		case "log-level":
+			a.cfg.level.Set(parseLevel(fresh.logLevel))
+		case semfile.Section:
+			a.server.Sessions().SetTemplates(fresh.server.Templates)
+		default:
 			needRestart = append(needRestart, key)
 			continue
 		}
-		apply(a, fresh)
 		a.inEffect[key] = fresh.fromFile[key]
 		applied = append(applied, key)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/loglimit"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 // logWarnings reports settings that are valid but probably a mistake.
@@ -111,10 +112,8 @@ func (c *config) watchReadiness(ctx context.Context, ready func() error) {
 			patience = outagePatience
 		}
 
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, readinessInterval, nil) {
 			return
-		case <-time.After(readinessInterval):
 		}
 	}
 }
