@@ -13,7 +13,7 @@ import (
 type createOptions struct {
 	capacity int64
 	create   client.CreateOptions
-	buckets  semaphoreBuckets
+	settings settingsFlags
 	confirm  confirmation
 }
 
@@ -36,12 +36,11 @@ and exits with status 1 if they differ.`,
 			if err != nil {
 				return err
 			}
-			return opts.buckets.store(&opts.create.Settings)
+			return opts.settings.complete()
 		},
 		RunE: a.withSemaphore(opts.run),
 	}
-	defineSettings(cmd.Flags(), &opts.create.Settings)
-	opts.buckets.define(cmd.Flags())
+	opts.settings.define(cmd.Flags())
 	cmd.Flags().BoolVar(&opts.create.IfAbsent, "if-absent", false, "succeed even if the semaphore exists with other settings")
 	define(cmd.Flags(), &opts.create.MinToken, "min-token", "", semfile.ParseMinToken,
 		"raise fencing tokens above `n` (in cluster mode, for all semaphores); cannot be undone")
@@ -57,6 +56,7 @@ func (opts *createOptions) run(ctx context.Context, c *client.Client, out *print
 		}
 	}
 
+	opts.create.Settings = opts.settings.Settings
 	if err := c.Create(ctx, args[0], opts.capacity, opts.create); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/internal/semfile"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
@@ -65,7 +66,7 @@ func formatCell(value any) string {
 		if v == nil {
 			return "none"
 		}
-		return termtext.FormatRate(v.Amount, v.Period)
+		return semfile.FormatRate(v.Amount, v.Period)
 	}
 	return fmt.Sprint(value)
 }

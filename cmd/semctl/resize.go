@@ -37,8 +37,7 @@ type resizeOptions struct {
 	name     string
 	capacity int64 // or client.KeepCapacity or client.ResetCapacity
 	reset    bool
-	settings client.Settings
-	buckets  semaphoreBuckets
+	changes  settingsFlags
 	glob     bool   // name is a pattern
 	from     *int64 // nil for any capacity
 	dryRun   bool
@@ -70,8 +69,7 @@ func newResizeCommand(a *app) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	defineSettings(flags, &opts.settings)
-	opts.buckets.define(flags)
+	opts.changes.define(flags)
 	flags.BoolVar(&opts.reset, "reset", false, "give the capacity back to the clients, or to the template")
 	flags.BoolVar(&opts.glob, "glob", false, "resize all semaphores that match NAME as a glob pattern")
 	define(flags, &opts.from, "from", "", optional(semfile.ParseCount), "with --glob, resize only those whose capacity is `n`")
@@ -89,7 +87,7 @@ func (opts *resizeOptions) parse(args []string) (err error) {
 			return err
 		}
 	}
-	if err := opts.buckets.store(&opts.settings); err != nil {
+	if err := opts.changes.complete(); err != nil {
 		return err
 	}
 
@@ -98,7 +96,7 @@ func (opts *resizeOptions) parse(args []string) (err error) {
 		return errors.New("--reset works with neither a CAPACITY nor --glob")
 	case opts.reset:
 		opts.capacity = client.ResetCapacity
-	case opts.capacity == client.KeepCapacity && opts.settings == (client.Settings{}):
+	case opts.capacity == client.KeepCapacity && opts.changes.Settings == (client.Settings{}):
 		return errors.New("nothing to change; give a CAPACITY, or a setting such as --rate")
 	}
 	if !opts.glob && (opts.from != nil || opts.dryRun) {
@@ -112,14 +110,14 @@ func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *print
 	before, err := c.Info(ctx, opts.name)
 	switch {
 	case errors.Is(err, client.ErrNoSemaphore) && !opts.reset:
-		err = changeMissing(ctx, c, out, opts.name, admin.ResizeChange(opts.name, opts.capacity, opts.settings))
+		err = changeMissing(ctx, c, out, opts.name, admin.ResizeChange(opts.name, opts.capacity, opts.changes.Settings))
 	case err == nil, errors.Is(err, &client.Error{Code: "NOPERM"}):
-		_, err = c.Resize(ctx, opts.name, opts.capacity, opts.settings)
+		_, err = c.Resize(ctx, opts.name, opts.capacity, opts.changes.Settings)
 	}
 	if err != nil {
 		return err
 	}
-	logEndedHolders(ctx, out, settings.HoldLimitsOf(c, before, opts.settings), false)
+	logEndedHolders(ctx, out, settings.HoldLimitsOf(c, before, opts.changes.Settings), false)
 	if err := printSettings(ctx, c, out, opts.name); err != nil {
 		return err
 	}
@@ -157,7 +155,7 @@ func (opts *resizeOptions) logOverruled(out *printer) {
 }
 
 func (opts *resizeOptions) runGlob(ctx context.Context, server *settings.Server, out *printer) error {
-	resize := settings.Resize{Pattern: opts.name, From: opts.from, Capacity: opts.capacity, Settings: opts.settings}
+	resize := settings.Resize{Pattern: opts.name, From: opts.from, Capacity: opts.capacity, Settings: opts.changes.Settings}
 	plan, err := server.PlanResize(ctx, resize)
 	if err != nil {
 		return err

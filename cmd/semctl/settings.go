@@ -14,9 +14,15 @@ import (
 	"github.com/semserver/semserver/internal/admin"
 )
 
-// defineSettings adds the flags that create and resize share, apart from semaphoreBuckets. Their names and
-// parsers are those of the keys in a settings file.
-func defineSettings(flags *pflag.FlagSet, s *client.Settings) {
+// settingsFlags are the flags that create and resize share. Their names and parsers are those of the keys in a settings file.
+type settingsFlags struct {
+	client.Settings // has the rates and budgets only after complete
+
+	own      bucketFlags
+	perGroup bucketFlags
+}
+
+func (s *settingsFlags) define(flags *pflag.FlagSet) {
 	parse := optional(semfile.ParseDuration)
 	define(flags, &s.Lease, "lease", "", parse, "default lease `time`")
 	define(flags, &s.MaxLease, "max-lease", "", parse, "maximum lease `time` that a client may request")
@@ -25,26 +31,17 @@ func defineSettings(flags *pflag.FlagSet, s *client.Settings) {
 	define(flags, &s.Idle, "idle", "", parse, "delete the semaphore after this much idle `time`")
 	define(flags, &s.GroupLimit, "group-limit", "", optional(semfile.ParseLimit), "at most `n` permits per group; 0 for no limit")
 	define(flags, &s.MaxWaiters, "max-waiters", "", optional(semfile.ParseLimit), "at most `n` waiters per group; 0 for no limit")
+	s.own.define(flags, bucketWording{zero: "no limit", burst: "a twentieth"})
+	s.perGroup.define(flags, bucketWording{prefix: "group-", scope: " per group", zero: "no limit", burst: "all"})
 }
 
-// semaphoreBuckets are the flags for the rate and the budget of a semaphore, and for the defaults of its groups.
-type semaphoreBuckets struct {
-	own      bucketFlags
-	perGroup bucketFlags
-}
-
-func (b *semaphoreBuckets) define(flags *pflag.FlagSet) {
-	b.own.define(flags, bucketWording{zero: "no limit", burst: "a twentieth"})
-	b.perGroup.define(flags, bucketWording{prefix: "group-", scope: " per group", zero: "no limit", burst: "all"})
-}
-
-// store copies the flags that are given to s.
-func (b *semaphoreBuckets) store(s *client.Settings) (err error) {
-	s.Rate, s.Budget, err = b.own.values()
+// complete joins each rate and budget with its burst.
+func (s *settingsFlags) complete() (err error) {
+	s.Rate, s.Budget, err = s.own.values()
 	if err != nil {
 		return err
 	}
-	s.GroupRate, s.GroupBudget, err = b.perGroup.values()
+	s.GroupRate, s.GroupBudget, err = s.perGroup.values()
 	return err
 }
 

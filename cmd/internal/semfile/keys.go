@@ -110,7 +110,7 @@ func bucketKeys(name string, field *semaphore.OptionalRate, newBucket func(int64
 			return err
 		},
 		isSet: field.Set,
-		text:  formatRate(field.Amount, field.Period),
+		text:  FormatRate(field.Amount, field.Period),
 	}
 
 	isDefault := field.Burst == newBucket(field.Amount, field.Period, 0).Burst

@@ -35,7 +35,7 @@ func TestParseRate(t *testing.T) {
 		"5/7d": "5/168h", "5/.5s": "5/500ms", "10 / second": "10/1s", "none": "0",
 	} {
 		amount, period, err := ParseRate(text)
-		if got := formatRate(amount, period); got != want || err != nil {
+		if got := FormatRate(amount, period); got != want || err != nil {
 			t.Errorf("%q: got %s, %v; want %s", text, got, err, want)
 		}
 	}

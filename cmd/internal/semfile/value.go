@@ -106,7 +106,8 @@ func ParseRate(text string) (amount int64, period time.Duration, err error) {
 	return amount, period, nil
 }
 
-func formatRate(amount int64, period time.Duration) string {
+// FormatRate formats a rate or a budget as ParseRate takes it, such as 950/1m. It does not round.
+func FormatRate(amount int64, period time.Duration) string {
 	if amount == 0 {
 		return "0"
 	}

@@ -27,14 +27,20 @@ type outcome[R any] struct {
 func ForEach[T, R any](
 	ctx context.Context, items []T, name func(T) string, do func(context.Context, T) (R, error), done func(T, R) error,
 ) (unknown []string, err error) {
-	apply := func(ctx context.Context, item T) outcome[func() error] {
+	apply := func(ctx context.Context, item T) outcome[R] {
 		result, err := do(ctx, item)
-		if err != nil {
-			return failedMatch[func() error](name(item), err)
+		switch {
+		case err == nil:
+			return outcome[R]{change: &result}
+		case errors.Is(err, client.ErrNoSemaphore):
+			return outcome[R]{}
+		case errors.Is(err, client.ErrUncertain):
+			return outcome[R]{unknown: name(item), err: err}
+		default:
+			return outcome[R]{err: fmt.Errorf("%s: %w", termtext.Quote(name(item)), err)}
 		}
-		return outcome[func() error]{change: new(func() error { return done(item, result) })}
 	}
-	return applyInBatches(ctx, items, apply, func(report func() error) error { return report() })
+	return applyInBatches(ctx, items, apply, done)
 }
 
 // applyInBatches calls apply for each of the items, and passes the changes to applied in the order of the items. It works on
@@ -43,7 +49,7 @@ func ForEach[T, R any](
 //
 // When ctx ends, it still finishes the current batch, because a canceled command has an unknown outcome.
 func applyInBatches[T, R any](
-	ctx context.Context, items []T, apply func(context.Context, T) outcome[R], applied func(R) error,
+	ctx context.Context, items []T, apply func(context.Context, T) outcome[R], applied func(T, R) error,
 ) (unknown []string, err error) {
 	for batch := range slices.Chunk(items, concurrentUpdates) {
 		if ctx.Err() != nil {
@@ -65,11 +71,11 @@ func applyInBatches[T, R any](
 			}
 		}
 
-		for _, o := range outcomes {
+		for i, o := range outcomes {
 			if o.change == nil {
 				continue
 			}
-			if err := applied(*o.change); err != nil {
+			if err := applied(batch[i], *o.change); err != nil {
 				return unknown, errors.Join(firstErr, err)
 			}
 		}
@@ -78,16 +84,4 @@ func applyInBatches[T, R any](
 		}
 	}
 	return nil, nil
-}
-
-// failedMatch returns the outcome of a single command that has failed for a semaphore that a pattern has matched.
-func failedMatch[R any](name string, err error) outcome[R] {
-	switch {
-	case errors.Is(err, client.ErrNoSemaphore):
-		return outcome[R]{} // it was deleted since the scan
-	case errors.Is(err, client.ErrUncertain):
-		return outcome[R]{unknown: name, err: err}
-	default:
-		return outcome[R]{err: fmt.Errorf("%s: %w", termtext.Quote(name), err)}
-	}
 }

@@ -37,13 +37,6 @@ type ValueDiff struct {
 
 func (d Diff) empty() bool { return len(d.Values) == 0 && len(d.Groups) == 0 }
 
-func (d Diff) unlessEmpty() *Diff {
-	if d.empty() {
-		return nil
-	}
-	return &d
-}
-
 // compare returns what it takes to make a semaphore match an entry. stored is nil if it does not exist. The token floor
 // only rises, and groups that the entry does not list stay as they are.
 func compare(stored *Semaphore, want semfile.Entry) Diff {

@@ -159,7 +159,7 @@ func isUnanswered(err error) bool {
 func (p *Plan) Apply(ctx context.Context, applied func(Diff) error) (unknown []string, err error) {
 	interrupted := func() error { return context.Cause(ctx) }
 	apply := func(ctx context.Context, u Update) outcome[Diff] { return p.server.apply(ctx, u, interrupted) }
-	return applyInBatches(ctx, p.Updates, apply, applied)
+	return applyInBatches(ctx, p.Updates, apply, func(_ Update, diff Diff) error { return applied(diff) })
 }
 
 // apply runs the steps of an update until one fails, or until interrupted returns an error before an interruptible one.
@@ -190,10 +190,14 @@ func (s *Server) apply(ctx context.Context, u Update, interrupted func() error) 
 // stoppedHalfway returns the outcome of an update that err has ended.
 func (s *Server) stoppedHalfway(ctx context.Context, u Update, err error) outcome[Diff] {
 	diff, readErr := s.changesSince(ctx, u)
-	if readErr != nil {
+	switch {
+	case readErr != nil:
 		return outcome[Diff]{unknown: u.Name, err: err}
+	case diff.empty():
+		return outcome[Diff]{err: err}
+	default:
+		return outcome[Diff]{change: &diff, err: err}
 	}
-	return outcome[Diff]{change: diff.unlessEmpty(), err: err}
 }
 
 // changesSince returns how the semaphore of an update has changed since that was planned.

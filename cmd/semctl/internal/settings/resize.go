@@ -141,15 +141,17 @@ func (p *ResizePlan) Validate(ctx context.Context) error {
 // Apply makes the changes, and reports them like [Plan.Apply]. It skips a semaphore that has been deleted, or that
 // somebody has made an exception, since it was read.
 func (p *ResizePlan) Apply(ctx context.Context, applied func(Diff) error) (unknown []string, err error) {
-	return applyInBatches(ctx, p.targets, p.apply, applied)
-}
-
-func (p *ResizePlan) apply(ctx context.Context, info *client.Info) outcome[Diff] {
-	diff, err := p.resizeOne(ctx, *info)
-	if err != nil {
-		return failedMatch[Diff](info.Name, err)
+	name := func(info *client.Info) string { return info.Name }
+	resize := func(ctx context.Context, info *client.Info) (Diff, error) {
+		diff, err := p.resizeOne(ctx, *info)
+		return p.server.confirmPermanent(ctx, diff), err
 	}
-	return outcome[Diff]{change: p.server.confirmPermanent(ctx, diff).unlessEmpty()}
+	return ForEach(ctx, p.targets, name, resize, func(_ *client.Info, diff Diff) error {
+		if diff.empty() {
+			return nil
+		}
+		return applied(diff)
+	})
 }
 
 // resizeOne changes a semaphore only in the state in which it was read, because both From and the idle time depend on that

@@ -48,8 +48,3 @@ func FormatDuration(d time.Duration) string {
 	}
 	return semfile.FormatDuration(d.Round(unit))
 }
-
-// FormatRate formats a rate or a budget as the flags take it, such as 950/1m. It does not round.
-func FormatRate(amount int64, period time.Duration) string {
-	return strconv.FormatInt(amount, 10) + "/" + semfile.FormatDuration(period)
-}
