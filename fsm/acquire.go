@@ -98,10 +98,7 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 	if err := checkAtMost(req.Permits, capacity, "capacity"); err != nil {
 		return nil, err
 	}
-	if err := s.checkSemaphoreLimit(); err != nil {
-		return nil, err
-	}
-	if err := s.checkMemory(sizeOfSemaphore(req.Key) + growthForSettings(nil, settings)); err != nil {
+	if err := s.checkRoomToAdd(req.Key, settings); err != nil {
 		return nil, err
 	}
 
@@ -109,7 +106,7 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 	sem.rec.implicit = true
 	sem.rec.fromClients = !template.Capacity.Set
 	if shortIdle {
-		s.shortIdle = true
+		s.result.ShortIdle = true
 	}
 	return sem, nil
 }
@@ -118,9 +115,6 @@ func (s *State) createImplicit(req *semaphore.Acquire, template *semaphore.Templ
 func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Reply {
 	absent := s.absent.find(req.Key, req.Holder) // may be nil
 
-	if err := sem.rec.checkLease(req.Lease); err != nil {
-		return reject(err)
-	}
 	if err := sem.checkRequest(req); err != nil {
 		return reject(err)
 	}
@@ -347,9 +341,6 @@ func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) sema
 	}
 	if req.Wait <= 0 {
 		return s.noPermit(sem, demandOf(req), s.now) // the earlier request keeps waiting
-	}
-	if err := sem.rec.checkLease(req.Lease); err != nil {
-		return reject(err)
 	}
 	if err := sem.checkRequest(req); err != nil {
 		return reject(err)

@@ -14,13 +14,13 @@ func (s *State) report(change semaphore.Change) {
 	change.Key = strings.Clone(change.Key)
 	change.User = strings.Clone(change.User)
 	change.Group = strings.Clone(change.Group)
-	s.changes = append(s.changes, change)
+	s.result.Changes = append(s.result.Changes, change)
 }
 
 // tally reports what a group has used, unless the semaphore has no groups to tell apart.
 func (s *State) tally(sem *semState, group string, used semaphore.Tally) {
 	if group != "" || sem.usesGroups() {
-		s.tallies = append(s.tallies, semaphore.GroupTally{Key: sem.rec.name, Group: group, Tally: used})
+		s.result.Tallies = append(s.result.Tallies, semaphore.GroupTally{Key: sem.rec.name, Group: group, Tally: used})
 	}
 }
 

@@ -22,10 +22,7 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 
 	sem := s.expireAndGet(req.Key)
 	if sem == nil {
-		if err := s.checkSemaphoreLimit(); err != nil {
-			return reject(err)
-		}
-		if err := s.checkMemory(sizeOfSemaphore(req.Key) + growthForSettings(nil, settings)); err != nil {
+		if err := s.checkRoomToAdd(req.Key, settings); err != nil {
 			return reject(err)
 		}
 		created := s.add(req.Key, req.Capacity, settings)
@@ -61,9 +58,10 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 	return semaphore.Reply{}
 }
 
-func (s *State) checkSemaphoreLimit() *semaphore.Error {
+// checkRoomToAdd rejects a new semaphore that would exceed the number of semaphores or the quota.
+func (s *State) checkRoomToAdd(key string, settings semaphore.Settings) *semaphore.Error {
 	if s.byName.len() < s.limits.MaxSemaphores {
-		return nil
+		return s.checkMemory(sizeOfSemaphore(key) + growthForSettings(nil, settings))
 	}
 	return semaphore.Errorf(semaphore.CodeInvalid,
 		"there are %d semaphores, and --max-semaphores is %d; a template with idle deletes unused ones sooner", s.byName.len(), s.limits.MaxSemaphores)
@@ -212,7 +210,7 @@ func (s *State) delete(req *semaphore.Delete) semaphore.Reply {
 		s.steps--
 		expiry := s.describeExpiry(sem, g)
 		expiry.Deleted = true
-		s.expired = append(s.expired, expiry)
+		s.result.Expired = append(s.result.Expired, expiry)
 	})
 
 	s.rejectAll(sem)
@@ -229,7 +227,7 @@ func (s *State) rejectAll(sem *semState) {
 	if sem.waiters.len() > s.steps {
 		queue := &DroppedQueue{losses: slices.Clone(s.losses), reason: semaphore.ErrNoSemaphore}
 		queue.semaphores.Set(sem.rec.id, sem)
-		s.dropped = append(s.dropped, queue)
+		s.result.Dropped = append(s.result.Dropped, queue)
 		return
 	}
 	for _, w := range sem.queued() {

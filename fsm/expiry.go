@@ -198,7 +198,7 @@ func (s *State) endGrant(sem *semState, g *grant) {
 	if rec.isPastMaxHold(g, g.end) {
 		expiry.Reason = semaphore.LeaseMaxHold
 	}
-	s.expired = append(s.expired, expiry)
+	s.result.Expired = append(s.result.Expired, expiry)
 	s.tally(sem, g.group(), semaphore.Tally{Held: expiry.Held.Seconds(), Cost: float64(g.cost())})
 
 	quarantine := micros(rec.settings.Value().Quarantine.Value)

@@ -109,16 +109,10 @@ func growthForSettings(sem *semState, settings semaphore.Settings) int64 {
 
 // growthForGroup returns the bytes that sem needs to have a group.
 func growthForGroup(sem *semState, name string) int64 {
-	if name == "" {
+	if name == "" || sem.findGroup(name) != nil {
 		return 0
 	}
-	if sem.rec.scheduler == nil {
-		return schedulerBytes + sizeOfGroup(name)
-	}
-	if sem.rec.scheduler.byName.get(name) == nil {
-		return sizeOfGroup(name)
-	}
-	return 0
+	return growthForScheduler(sem) + sizeOfGroup(name)
 }
 
 // growthForGrant returns the most that granting req adds.

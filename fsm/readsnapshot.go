@@ -206,7 +206,7 @@ func (in *snapshotReader) readSemaphore() error {
 	if err := in.state.checkHeader(h); err != nil {
 		return fmt.Errorf("semaphore %q: %w", h.name, err)
 	}
-	sem := in.state.insert(newRecord(h.storedSemaphore, in.state.epoch))
+	sem := in.state.insert(h.storedSemaphore)
 	sem.rec.settings = unique.Make(h.settings)
 	if h.scheduler != nil {
 		sc := newScheduler()

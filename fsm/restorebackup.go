@@ -180,7 +180,8 @@ func (s *State) finishRestore(req *RestoreChunk, summary backupfile.Summary) *se
 	}
 
 	if s.stats.Waiters > 0 {
-		s.dropped = append(s.dropped, &DroppedQueue{semaphores: s.queues, losses: slices.Clone(s.losses), reason: errRestored})
+		queue := &DroppedQueue{semaphores: s.queues, losses: slices.Clone(s.losses), reason: errRestored}
+		s.result.Dropped = append(s.result.Dropped, queue)
 	}
 	s.losses = nil // they concern only those waiters
 
@@ -276,7 +277,7 @@ func (s *State) restoreSemaphore(h *semaphoreHeader) error {
 		return err
 	}
 
-	sem := s.insert(newRecord(h.storedSemaphore, s.epoch))
+	sem := s.insert(h.storedSemaphore)
 	s.setSettings(sem, h.settings)
 	if h.scheduler != nil {
 		sc := s.mutableScheduler(sem)

@@ -81,7 +81,7 @@ func (s *State) wantsEvent(w *waiter) bool {
 // notify reports the end of a wait.
 func (s *State) notify(w *waiter, reply semaphore.Reply) {
 	if s.wantsEvent(w) {
-		s.events = append(s.events, Event{w.ticket, reply})
+		s.result.Events = append(s.result.Events, Event{w.ticket, reply})
 	}
 }
 

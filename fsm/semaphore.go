@@ -27,11 +27,6 @@ type record struct {
 	waitsEnded uint32
 }
 
-// newRecord returns a record without settings, grants or waiters.
-func newRecord(stored storedSemaphore, epoch uint32) *record {
-	return &record{storedSemaphore: stored, epoch: epoch}
-}
-
 // clone returns a copy in constant time. The trees of both share their nodes until they are modified.
 func (r *record) clone(epoch uint32) *record {
 	c := *r
@@ -137,6 +132,9 @@ func (sem *semState) canGrant(permits, requested int64) bool {
 
 // checkRequest rejects a request that can never be granted.
 func (sem *semState) checkRequest(req *semaphore.Acquire) *semaphore.Error {
+	if err := sem.rec.checkLease(req.Lease); err != nil {
+		return err
+	}
 	if err := checkAtMost(req.Permits, sem.maxPermits(capacityOf(req)), "capacity"); err != nil {
 		return err
 	}

@@ -46,12 +46,7 @@ type State struct {
 	wall        int64                     // the entry's wall clock, in Unix microseconds
 	steps       int                       // what is left of the current work limit; a costly step can make it negative
 	wanted      func(process uint64) bool // the argument of Apply
-	events      []Event                   // for Result.Events
-	expired     []semaphore.Expiry        // for Result.Expired
-	changes     []semaphore.Change        // for Result.Changes
-	tallies     []semaphore.GroupTally    // for Result.Tallies; the array is reused
-	dropped     []*DroppedQueue           // for Result.Dropped
-	shortIdle   bool                      // for Result.ShortIdle
+	result      Result                    // what Apply will return; only the array of Tallies outlasts the call
 	limits      semaphore.Limits          // the limits that the current batch carries
 	wantReplies bool                      // whether the caller of Apply wants the replies to the current batch
 	ticket      semaphore.Ticket          // identifies the current request
@@ -120,14 +115,15 @@ func (s *State) add(name string, capacity int64, settings semaphore.Settings) *s
 		unusedSince: s.now,
 		revision:    s.nextRevision(),
 	}
-	sem := s.insert(newRecord(stored, s.epoch))
+	sem := s.insert(stored)
 	s.setSettings(sem, settings)
 	s.schedule(sem)
 	return sem
 }
 
-// insert adds a record that has no grants or waiters yet.
-func (s *State) insert(rec *record) *semState {
+// insert adds a semaphore that has no settings, grants or waiters yet.
+func (s *State) insert(stored storedSemaphore) *semState {
+	rec := &record{storedSemaphore: stored, epoch: s.epoch}
 	sem := &semState{rec: rec, next: never, index: notInHeap}
 	s.byName.set(rec.name, sem)
 	s.records.Set(rec.id, rec)
