@@ -324,10 +324,7 @@ func (b *Batcher) Close() {
 // abandon fails the selected calls: with ErrUncertain if they may be applied, and otherwise with notApplied.
 func (b *Batcher) abandon(notApplied error, selected func(c *Call, maybeApplied bool) bool) {
 	// A queued call was never sent, so it can simply be dropped.
-	dropped := b.queue.removeClients(func(c *Call) bool { return selected(c, false) })
-	for _, c := range dropped {
-		c.abandon(notApplied)
-	}
+	b.queue.abandonClients(notApplied, func(c *Call) bool { return selected(c, false) })
 
 	// A call in a batch has sequence numbers, so it has to stay there. Later copies carry no-ops in its place.
 	for _, bt := range b.session.outstanding {
@@ -356,10 +353,7 @@ func (b *Batcher) NextNumber() uint64 {
 func (b *Batcher) Idle() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed {
-		return true
-	}
-	return b.queue.requests == 0 && len(b.session.outstanding) == 0
+	return b.closed || (b.queue.requests == 0 && len(b.session.outstanding) == 0)
 }
 
 // Load returns the number of queued requests, and of entries or batches in flight.

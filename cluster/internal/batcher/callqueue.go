@@ -94,18 +94,14 @@ func (q *callQueue) cutClients(bt *Batch, limit int) {
 	q.clients = slices.DeleteFunc(q.clients, func(c *Call) bool { return inBatch[c] })
 }
 
-// removeClients removes and returns the selected calls of clients.
-func (q *callQueue) removeClients(selected func(*Call) bool) (removed []*Call) {
-	kept := q.clients[:0]
-	for _, c := range q.clients {
-		if selected(c) {
-			removed = append(removed, c)
-			q.count(c, -1)
-		} else {
-			kept = append(kept, c)
+// abandonClients removes the selected calls of clients, and fails them with err.
+func (q *callQueue) abandonClients(err error, selected func(*Call) bool) {
+	q.clients = slices.DeleteFunc(q.clients, func(c *Call) bool {
+		if !selected(c) {
+			return false
 		}
-	}
-	clear(q.clients[len(kept):])
-	q.clients = kept
-	return removed
+		q.count(c, -1)
+		c.abandon(err)
+		return true
+	})
 }
