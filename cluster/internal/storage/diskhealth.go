@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftwal "github.com/hashicorp/raft-wal"
+
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 const (
@@ -149,15 +151,8 @@ func (h *diskHealth) latency() time.Duration {
 
 // run reports stalls and recoveries until ctx is canceled.
 func (h *diskHealth) run(ctx context.Context) {
-	ticker := time.NewTicker(healthCheckInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			h.report()
-		}
+	for wakeup.Sleep(ctx, healthCheckInterval, nil) {
+		h.report()
 	}
 }
 

@@ -10,11 +10,12 @@ import (
 	"slices"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
+
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 // fileCheck verifies that the next start would find the files that this process uses. Writes to an open file succeed
@@ -127,13 +128,7 @@ func isMissing(err error) bool {
 // run reports the result of each check to health until ctx is canceled. It does not share the goroutine of health,
 // which must go on reporting while a file system hangs.
 func (c *fileCheck) run(ctx context.Context, health *diskHealth) {
-	tick := time.Tick(healthCheckInterval)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick:
-			health.record(opFileCheck, c.check())
-		}
+	for wakeup.Sleep(ctx, healthCheckInterval, nil) {
+		health.record(opFileCheck, c.check())
 	}
 }

@@ -136,7 +136,7 @@ func TestFileCheckIgnoresTheStoresOwnChanges(t *testing.T) {
 		must(t, s.Log.StoreLogs(entries(2, first+280, first+309))) // goes into the next
 		must(t, s.Log.DeleteRange(first+300, first+309))
 		must(t, s.Log.DeleteRange(0, first+290))
-		must(t, s.Identity.set(func(id *Identity) { id.CopiedAt = first }))
+		must(t, s.Identity.Set(func(id *Identity) { id.CopiedAt = first }))
 	}
 	must(t, s.Log.DeleteRange(0, 3000))
 }

@@ -141,8 +141,8 @@ func (s *IdentityStore) Update(change func(*Identity) error) error {
 	return nil
 }
 
-// set is Update for a change that cannot fail.
-func (s *IdentityStore) set(change func(*Identity)) error {
+// Set is Update for a change that cannot fail.
+func (s *IdentityStore) Set(change func(*Identity)) error {
 	return s.Update(func(id *Identity) error {
 		change(id)
 		return nil

@@ -136,11 +136,8 @@ func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan,
 
 	size := dataEnd(f, stat.Size())
 	s, err := scanBatches(io.NewSectionReader(f, 0, size), info.BaseIndex)
-	if err != nil {
+	if err != nil || s.sealed() {
 		return s, err
-	}
-	if s.sealed() {
-		return s, nil
 	}
 
 	// Only its size shows that the last segment is complete. For the others, the list has the last entry.

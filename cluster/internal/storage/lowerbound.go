@@ -31,10 +31,7 @@ type lowerBound struct {
 func (b *lowerBound) raise(index uint64) uint64 {
 	for {
 		old := b.index.Load()
-		if old >= index {
-			return old
-		}
-		if b.index.CompareAndSwap(old, index) {
+		if old >= index || b.index.CompareAndSwap(old, index) {
 			return old
 		}
 	}

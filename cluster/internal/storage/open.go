@@ -155,22 +155,7 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	if err != nil {
 		return fmt.Errorf("open snapshot store: %w", err)
 	}
-	s.Snapshots = snapshotStore{
-		SnapshotStore: snapshots,
-		dataDir:       s.dir,
-		starting: func(index, term uint64) error {
-			// Raft would create a missing directory again, and the real one could then not be moved back.
-			if err := s.check.check(); err != nil {
-				return err
-			}
-			return s.recordCopy(index, term)
-		},
-		finished: func(id string, index uint64) {
-			s.check.snapshot.Store(&id)
-			s.bound.raise(index)
-			s.bound.trySave()
-		},
-	}
+	s.Snapshots = snapshotStore{SnapshotStore: snapshots, store: s}
 	snapshot, err := usableSnapshot(snapshots)
 	if err != nil {
 		return withRepairAdvice(s.dir, err)

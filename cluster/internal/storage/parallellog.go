@@ -95,11 +95,8 @@ func (l *parallelLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*ra
 // StoreLogs implements raft.LogStore.
 func (l *parallelLog) StoreLogs(entries []*raft.Log) error {
 	queued, err := l.enqueue(entries)
-	if err != nil {
+	if err != nil || queued {
 		return err
-	}
-	if queued {
-		return nil
 	}
 	return l.LogStore.StoreLogs(entries)
 }
@@ -110,7 +107,8 @@ func (l *parallelLog) enqueue(entries []*raft.Log) (queued bool, err error) {
 	defer l.mu.Unlock()
 
 	leading := l.raft != nil && l.raft.State() == raft.Leader
-	if !leading || !onlyCommands(entries) { // rule 3
+	onlyCommands := !slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand })
+	if !leading || !onlyCommands { // rule 3
 		for len(l.pending) > 0 && l.fsyncErr == nil {
 			l.changed.Wait()
 		}
@@ -125,15 +123,6 @@ func (l *parallelLog) enqueue(entries []*raft.Log) (queued bool, err error) {
 	}
 	l.pending = append(l.pending, entries...)
 	return true, nil
-}
-
-func onlyCommands(entries []*raft.Log) bool {
-	for _, e := range entries {
-		if e.Type != raft.LogCommand {
-			return false
-		}
-	}
-	return true
 }
 
 // fsyncLoop writes the pending entries until there are none. It releases the lock while it waits.

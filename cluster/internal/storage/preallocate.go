@@ -95,11 +95,8 @@ func (f *segmentFS) ensure(name string) error {
 	defer f.mu.Unlock()
 	path := filepath.Join(f.dir, name)
 	_, err := os.Lstat(path)
-	if err == nil {
-		return nil
-	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return err // nil if the segment exists
 	}
 
 	// If the spare cannot be allocated, or somebody has deleted it, a sparse file takes its place.

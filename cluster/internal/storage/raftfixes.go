@@ -33,10 +33,7 @@ func (l boundaryLog) GetLog(index uint64, entry *raft.Log) error {
 	notFound := err
 
 	first, err := l.FirstIndex()
-	if err != nil {
-		return notFound
-	}
-	precedesLog := index+1 == first
+	precedesLog := err == nil && index+1 == first
 	if !precedesLog || index == 1 {
 		return notFound
 	}
@@ -111,11 +108,8 @@ func (s *Store) finishInterruptedInstall(scan logScan, snapshot raft.SnapshotMet
 // look as if it had state. Resetting term 1 cannot lose a vote, because the first election has term 2.
 func (s *Store) undoInterruptedBootstrap() error {
 	term, err := getUint64(s.Stable, termKey)
-	if err != nil {
+	if err != nil || term != 1 {
 		return err
-	}
-	if term != 1 {
-		return nil
 	}
 	return s.Stable.SetUint64([]byte(termKey), 0)
 }

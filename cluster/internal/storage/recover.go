@@ -77,7 +77,7 @@ func (s *Store) checkNotDiverged(opts Options) error {
 // Bootstrap creates a single-node cluster in a directory without state, and drops any reservation for
 // another cluster. Call it before Raft starts.
 func (s *Store) Bootstrap(cfg *raft.Config, trans raft.Transport) error {
-	err := s.Identity.set(func(id *Identity) {
+	err := s.Identity.Set(func(id *Identity) {
 		id.Cluster = ""
 		id.Founder = nil
 	})
@@ -91,7 +91,7 @@ func (s *Store) Bootstrap(cfg *raft.Config, trans raft.Transport) error {
 // --force-new-cluster. It replays the whole log, committed or not, into scratch and takes a snapshot. The
 // cluster gets a new ID, so former members are rejected if they return. Call it before Raft starts.
 func (s *Store) Recover(cfg *raft.Config, scratch raft.FSM, trans raft.Transport) error {
-	err := s.Identity.set(func(id *Identity) {
+	err := s.Identity.Set(func(id *Identity) {
 		id.Cluster = NewID()
 		id.Founder = nil
 		id.Diverged = false // this node's state now defines the cluster's
@@ -103,7 +103,7 @@ func (s *Store) Recover(cfg *raft.Config, scratch raft.FSM, trans raft.Transport
 	if err := raft.RecoverCluster(cfg, scratch, s.Log, s.Stable, s.Snapshots, trans, s.singleNode(trans)); err != nil {
 		return err
 	}
-	return s.Identity.set(func(id *Identity) { id.Recovering = false })
+	return s.Identity.Set(func(id *Identity) { id.Recovering = false })
 }
 
 // singleNode returns a configuration with this node as the only voter.

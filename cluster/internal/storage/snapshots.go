@@ -26,29 +26,31 @@ const (
 	snapshotFsyncBytes = 1 << 20
 )
 
-// snapshotStore is a raft.FileSnapshotStore that fsyncs incrementally and reports finished snapshots.
+// snapshotStore is a raft.FileSnapshotStore that fsyncs incrementally, and tells its Store of each new snapshot.
 type snapshotStore struct {
 	raft.SnapshotStore
-	dataDir  string
-	starting func(index, term uint64) error // called before a snapshot is written; an error prevents that
-	finished func(id string, index uint64)  // called when a snapshot is durable
+	store *Store
 }
 
 // Create implements raft.SnapshotStore.
 func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
-	if err := s.starting(index, term); err != nil {
+	// Raft would create a missing directory again, and the real one could then not be moved back.
+	if err := s.store.check.check(); err != nil {
+		return nil, err
+	}
+	if err := s.store.recordCopy(index, term); err != nil {
 		return nil, err
 	}
 
 	sink, err := s.SnapshotStore.Create(v, index, term, members, membersIndex, t)
 	if err != nil {
 		idPrefix := fmt.Sprintf("%d-%d-", term, index) // the rest of the ID is the time
-		return nil, errors.Join(err, removePartialSnapshots(s.dataDir, idPrefix))
+		return nil, errors.Join(err, removePartialSnapshots(s.store.dir, idPrefix))
 	}
 
 	// Raft fsyncs the two files of a snapshot, and the parent of their directory. It never fsyncs the directory itself,
 	// so on some file systems a power cut might leave that empty. Both files exist by now.
-	dir := filepath.Join(s.dataDir, snapshotsDir, sink.ID()+partialSuffix)
+	dir := filepath.Join(s.store.dir, snapshotsDir, sink.ID()+partialSuffix)
 	if err := atomicfile.SyncDir(dir); err != nil {
 		return nil, errors.Join(err, sink.Cancel(), os.RemoveAll(dir))
 	}
@@ -58,7 +60,7 @@ func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, member
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open snapshot for fsyncing: %w", err), sink.Cancel(), os.RemoveAll(dir))
 	}
-	return &snapshotSink{SnapshotSink: sink, dir: dir, file: f, finished: func() { s.finished(sink.ID(), index) }}, nil
+	return &snapshotSink{SnapshotSink: sink, dir: dir, file: f, store: s.store, index: index}, nil
 }
 
 // recordCopy sets Identity.CopiedAt if the snapshot that ends with this entry comes from elsewhere. Raft does not say
@@ -78,7 +80,7 @@ func (s *Store) recordCopy(index, term uint64) error {
 	if previous.Index == index {
 		return nil
 	}
-	return s.Identity.set(func(id *Identity) { id.CopiedAt = index })
+	return s.Identity.Set(func(id *Identity) { id.CopiedAt = index })
 }
 
 // snapshotSink is a snapshot that is being written.
@@ -90,18 +92,16 @@ type snapshotSink struct {
 	dir      string   // has the files until Close renames it
 	file     *os.File // second handle to the sink's file, only for fsyncing
 	unsynced int      // bytes
-	finished func()
+	store    *Store
+	index    uint64 // of the snapshot's last entry
 }
 
 // Write implements raft.SnapshotSink.
 func (s *snapshotSink) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
 	s.unsynced += n
-	if err != nil {
+	if err != nil || s.unsynced < snapshotFsyncBytes {
 		return n, err
-	}
-	if s.unsynced < snapshotFsyncBytes {
-		return n, nil
 	}
 	s.unsynced = 0
 	return n, s.file.Sync()
@@ -115,7 +115,10 @@ func (s *snapshotSink) Close() error {
 	if err := s.SnapshotSink.Close(); err != nil {
 		return errors.Join(err, os.RemoveAll(s.dir))
 	}
-	s.finished()
+
+	s.store.check.snapshot.Store(new(s.ID()))
+	s.store.bound.raise(s.index)
+	s.store.bound.trySave()
 	return nil
 }
 
