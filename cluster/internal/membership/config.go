@@ -32,12 +32,6 @@ const (
 // at most 1.5 seconds.
 const listenTime = 3 * time.Second
 
-// IdentityStore holds the node's identity. Update must be durable when it returns.
-type IdentityStore interface {
-	Get() storage.Identity
-	Update(func(*storage.Identity) error) error
-}
-
 // Network connects the node to its peers. See [transport.Network].
 type Network interface {
 	Address() string
@@ -49,7 +43,7 @@ type Network interface {
 // Config configures a Manager. The callbacks must be safe for concurrent use. Except for Stop, they
 // must not block.
 type Config struct {
-	Identity IdentityStore
+	Identity *storage.IdentityStore
 	Network  Network    // nil for a standalone node, which has no peers
 	ListenIP netip.Addr // of the peer port, for messages
 	Dir      string     // data directory, for the cached member list
@@ -77,9 +71,9 @@ type Config struct {
 	// WasRemoved reports whether an applied configuration change removed the node. It must be up to
 	// date by the time Raft completes the future of that change.
 	WasRemoved func(id string) bool
-	// Checksum returns this node's latest state checksum. It may be nil.
+	// Checksum returns this node's latest state checksum.
 	Checksum func() Checksum
-	// Writes returns the status of this node's writes. It may be nil.
+	// Writes returns the status of this node's writes.
 	Writes func() WriteStatus
 	// Stop is called at most once, when the node must stop serving. The reason is
 	// [storage.ErrRemoved] or a problem that only the operator can fix. Stop must not call

@@ -72,5 +72,10 @@ func (m *Manager) dial(ctx context.Context, purpose transport.Purpose, id, addre
 // Observe records the result of a Raft RPC to a member. It logs when the member becomes unreachable and when it
 // recovers.
 func (m *Manager) Observe(id raft.ServerID, address raft.ServerAddress, err error) {
-	m.health.observe(string(id), plainAddress(string(address)), err)
+	plain := plainAddress(string(address))
+	if err == nil {
+		m.health.succeeded(string(id), plain)
+	} else if !inconclusive(err) {
+		m.health.failed(string(id), plain, err)
+	}
 }

@@ -85,10 +85,7 @@ func (c client) probeAll(ctx context.Context, addresses []string) []probeResult 
 // probeOther is like probe, but reports false unless a node other than this one answers.
 func (c client) probeOther(ctx context.Context, address string) (nodeInfo, bool) {
 	info, err := c.probe(ctx, address)
-	if err != nil || info.ID == "" {
-		return nodeInfo{}, false
-	}
-	if info.Process == c.self.process {
+	if err != nil || info.ID == "" || info.Process == c.self.process {
 		return nodeInfo{}, false
 	}
 	if info.ID == c.self.id {

@@ -143,8 +143,10 @@ func (b *bootstrapper) foundCluster(ctx context.Context, voters []nodeInfo) erro
 	}
 
 	var members []metadata
+	var config raft.Configuration
 	for _, node := range voters {
 		members = append(members, node.metadata)
+		config.Servers = append(config.Servers, raft.Server{ID: raft.ServerID(node.ID), Address: raft.ServerAddress(node.Address)})
 	}
 	b.list.seed(members)
 
@@ -157,13 +159,6 @@ func (b *bootstrapper) foundCluster(ctx context.Context, voters []nodeInfo) erro
 		}
 	}
 
-	var config raft.Configuration
-	for _, node := range voters {
-		config.Servers = append(config.Servers, raft.Server{
-			ID:      raft.ServerID(node.ID),
-			Address: raft.ServerAddress(node.Address),
-		})
-	}
 	if err := b.self.raft.BootstrapCluster(config).Error(); err != nil {
 		// The configuration may have reached the disk despite the error, so it is not safe to release the
 		// reservation. Stop instead. After a restart, the node sees whether it has Raft state.

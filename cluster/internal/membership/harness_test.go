@@ -122,6 +122,7 @@ func (s *sim) newNode(join ...*node) *node {
 	n.cfg = Config{
 		Label: label, Versions: VersionRange{1, 1}, Join: addresses(join...),
 		ElectionTimeout: 500 * time.Millisecond, Hold: 5 * time.Second, Logger: slog.New(slog.NewTextHandler(&n.log, nil)),
+		Checksum: func() Checksum { return Checksum{} }, Writes: func() WriteStatus { return WriteStatus{} },
 	}
 	s.wipe(n)
 	s.nodes = append(s.nodes, n)

@@ -34,15 +34,6 @@ type outage struct {
 	ongoing     bool // the recovery has not been logged
 }
 
-// observe records the result of a Raft RPC.
-func (h *peerHealth) observe(id, address string, err error) {
-	if err == nil {
-		h.succeeded(id, address)
-	} else if !inconclusive(err) {
-		h.failed(id, address, err)
-	}
-}
-
 // failed starts an outage, unless one is ongoing or has started within flapInterval.
 func (h *peerHealth) failed(id, address string, err error) {
 	h.mu.Lock()
@@ -91,7 +82,7 @@ func inconclusive(err error) bool {
 }
 
 // sweep forgets former members. It also ends the outage of each member that has answered a poll well after its last
-// failed RPC. This matters after this node has lost its leadership: a follower sends no Raft RPCs, so observe would
+// failed RPC. This matters after this node has lost its leadership: a follower sends no Raft RPCs, so Observe would
 // never see the member recover.
 func (h *peerHealth) sweep() {
 	var recovered []record

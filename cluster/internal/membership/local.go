@@ -86,12 +86,8 @@ func (n *localNode) info() nodeInfo {
 	info.Applied = n.raft.AppliedIndex()
 	info.LastIndex = n.raft.LastIndex()
 	info.Leader.Node, info.Leader.Address = n.leader()
-	if n.Checksum != nil {
-		info.Checksum = n.Checksum()
-	}
-	if n.Writes != nil {
-		info.Writes = n.Writes()
-	}
+	info.Checksum = n.Checksum()
+	info.Writes = n.Writes()
 	return info
 }
 
@@ -178,10 +174,7 @@ func (n *localNode) quorum() int { return len(n.voters())/2 + 1 }
 func (n *localNode) stop(reason error) {
 	if codeOf(reason) == errRemoved {
 		reason = storage.ErrRemoved
-		err := n.Identity.Update(func(id *storage.Identity) error {
-			id.Removed = true
-			return nil
-		})
+		err := n.Identity.Set(func(id *storage.Identity) { id.Removed = true })
 		n.logIfError(slog.LevelError, "cannot record this node's removal", err)
 	}
 

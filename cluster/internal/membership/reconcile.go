@@ -9,9 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/internal/loglimit"
-
 	"github.com/semserver/semserver/cluster/internal/storage"
+	"github.com/semserver/semserver/internal/loglimit"
 )
 
 // rejoinTimeout limits a member's join request. It gives the leader time to probe the member's new and old address,

@@ -74,13 +74,11 @@ func (n *localNode) release(cluster string) {
 		return
 	}
 
-	err := n.Identity.Update(func(id *storage.Identity) error {
-		if id.Cluster != cluster || n.hasState() {
-			return nil // there is no such reservation
+	err := n.Identity.Set(func(id *storage.Identity) {
+		if id.Cluster == cluster && !n.hasState() {
+			id.Cluster = ""
+			id.Founder = nil
 		}
-		id.Cluster = ""
-		id.Founder = nil
-		return nil
 	})
 	n.logIfError(slog.LevelError, "cannot release reservation", err)
 }
