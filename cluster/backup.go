@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -37,9 +38,7 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 		if snapshot := n.stateMachine.snapshotAfter(number); snapshot != nil {
 			return snapshot.Backup(n.cfg.Clock.Wall()), nil
 		}
-		select {
-		case <-time.After(backupPoll):
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, backupPoll, nil) {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -69,16 +69,3 @@ func repeat(ctx context.Context, wake <-chan struct{}, step func() (pause time.D
 		timer.Reset(step())
 	}
 }
-
-// every calls f once per interval until ctx is canceled.
-func every(ctx context.Context, interval time.Duration, f func()) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-ticker.C:
-			f()
-		}
-	}
-}

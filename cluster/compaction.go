@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -32,24 +33,19 @@ var errChangeInProgress = semaphore.Errorf(semaphore.CodeDown, "a membership or 
 
 // compactLog takes a snapshot whenever one is due (Raft thesis 5.1), until ctx is canceled.
 func (n *Node) compactLog(ctx context.Context) {
-	every(ctx, compactionPoll, func() {
+	for wakeup.Sleep(ctx, compactionPoll, nil) {
 		if !n.snapshotDue() && !n.shortOfSpace() && !n.store.SnapshotMissing() {
-			return
+			continue
 		}
 		err := n.Snapshot(ctx)
-		if err == nil || errors.Is(err, errChangeInProgress) {
-			return
-		}
 		if ctx.Err() != nil {
-			return // the shutdown has interrupted it
+			return // the shutdown may have interrupted it
 		}
-
-		n.cfg.Logger.Error("snapshot failed; the log grows until one succeeds", "error", err, "retry_in", snapshotFailurePause)
-		select {
-		case <-ctx.Done():
-		case <-time.After(snapshotFailurePause):
+		if err != nil && !errors.Is(err, errChangeInProgress) {
+			n.cfg.Logger.Error("snapshot failed; the log grows until one succeeds", "error", err, "retry_in", snapshotFailurePause)
+			wakeup.Sleep(ctx, snapshotFailurePause-compactionPoll, nil) // the loop sleeps for the rest
 		}
-	})
+	}
 }
 
 // snapshotDue reports whether the log since the last snapshot is too long to replay. hashicorp/raft's own trigger

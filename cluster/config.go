@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"log/slog"
 	"math"
 	"time"
@@ -112,9 +113,7 @@ func DefaultConfig() Config {
 func (c Config) hasPeers() bool { return c.PeerListen != "" }
 
 func (c Config) withDefaults() Config {
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Metrics == nil {
 		c.Metrics = NewMetrics(prometheus.NewRegistry())
 	}
@@ -130,13 +129,9 @@ func (c Config) withDefaults() Config {
 
 	// The libraries close a connection after two seconds of silence. With the default election timeout, the handover
 	// comes sooner, so the clients of the followers stay connected.
-	if c.handOverAfter == 0 {
-		c.handOverAfter = max(time.Second, 2*c.ElectionTimeout)
-	}
+	c.handOverAfter = cmp.Or(c.handOverAfter, max(time.Second, 2*c.ElectionTimeout))
 	// Most stalls end sooner than this, and then need no restart.
-	if c.exitAfter == 0 {
-		c.exitAfter = 30 * time.Second
-	}
+	c.exitAfter = cmp.Or(c.exitAfter, 30*time.Second)
 	return c
 }
 

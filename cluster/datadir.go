@@ -41,20 +41,16 @@ func (n *Node) prepareStorage(cfg *raft.Config, trans raft.Transport) error {
 	case !n.cfg.hasPeers():
 		err = n.checkOnlyMember(cfg.LocalID)
 	}
-	if err != nil {
+	if err != nil || !n.cfg.hasPeers() {
 		return err
 	}
 
 	// The node now has state, so it is a member.
-	return n.store.Identity.Update(func(id *storage.Identity) error {
-		if !n.cfg.hasPeers() {
-			return nil
-		}
+	return n.store.Identity.Set(func(id *storage.Identity) {
 		if id.Cluster == "" { // a cluster gets its ID when it first listens for peers
 			id.Cluster = storage.NewID()
 		}
 		id.Founder = nil
-		return nil
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/semserver/semserver/cluster/internal/membership"
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/internal/loglimit"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 const (
@@ -30,12 +31,10 @@ var errSplit = errors.New("the states of the nodes have diverged and none has a 
 // A node that has installed a snapshot has the state of the leader that sent it, right or wrong. So its checksum does not
 // count toward a majority until it has once matched one. Otherwise a diverged leader would get a second vote.
 func (n *Node) watchDivergence(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	log := loglimit.New(n.cfg.Logger, minChecksumInterval)
 
 	var splitFor time.Duration // how long the checksums have differed without a majority
-	every(ctx, divergencePoll, func() {
+	for wakeup.Sleep(ctx, divergencePoll, nil) {
 		own := n.checksum()
 		voters := n.membership.Checksums()
 		winner, differ := majorityAt(own.Index, voters)
@@ -50,7 +49,7 @@ func (n *Node) watchDivergence(ctx context.Context) {
 		case winner != "":
 			n.cfg.Logger.Error("state checksum differs from the majority's", "index", own.Index, "checksums", voters)
 			n.stopDiverged(winner)
-			cancel()
+			return
 		case differ:
 			splitFor += divergencePoll
 			if splitFor >= splitDelay {
@@ -58,7 +57,7 @@ func (n *Node) watchDivergence(ctx context.Context) {
 				log.Log(slog.LevelError, errSplit.Error(), "", "index", own.Index, "checksums", voters)
 			}
 		}
-	})
+	}
 }
 
 // checksum returns this node's latest checksum, as it reports it to the others.
@@ -73,12 +72,11 @@ func (n *Node) confirmCopy(confirmed membership.Checksum) error {
 	if !confirmed.Copied {
 		return nil
 	}
-	return n.store.Identity.Update(func(id *storage.Identity) error {
+	return n.store.Identity.Set(func(id *storage.Identity) {
 		// An older checksum is of the state that the snapshot has replaced.
 		if confirmed.Index >= id.CopiedAt {
 			id.CopiedAt = 0
 		}
-		return nil
 	})
 }
 
@@ -113,10 +111,7 @@ func majorityAt(index uint64, voters map[string]membership.Checksum) (winner str
 func (n *Node) stopDiverged(successor string) {
 	n.Halt()
 	n.leave()
-	err := n.store.Identity.Update(func(id *storage.Identity) error {
-		id.Diverged = true
-		return nil
-	})
+	err := n.store.Identity.Set(func(id *storage.Identity) { id.Diverged = true })
 	n.handOverTo(successor)
 	n.cfg.Stopped(errors.Join(storage.ErrDiverged, err))
 }

@@ -100,39 +100,28 @@ func (n *Node) buildRequestPath(p peers) {
 	})
 
 	n.stateMachine = &stateMachine{
+		cfg:         cfg,
 		nodeID:      n.id,
 		process:     process,
-		clock:       cfg.Clock,
 		replier:     replier,
 		checksummer: n.checksummer,
 		followers:   n.followers,
-		metrics:     cfg.Metrics,
-		logger:      cfg.Logger,
-		fatal:       cfg.Fatal,
 		wake:        n.wake,
 		expired:     n.reportExpired,
-		applied:     cfg.Applied,
-		tallied:     cfg.Tallied,
 		beforeApply: n.store.BeforeApply,
 	}
 	n.stateMachine.setState(fsm.New())
 
 	n.proposer = &proposer{
-		nodeID:    n.id,
-		process:   process,
-		clock:     cfg.Clock,
-		batcher:   n.batcher,
-		followers: n.followers,
-		view:      n.stateMachine.view.Load,
-		version:   n.entryVersion,
-		grace:     cfg.WaiterGrace,
-		timeout:   cfg.Hold,
-		metrics:   cfg.Metrics,
-		log:       cfg.Logger,
-		wakeCh:    make(chan struct{}, 1),
-	}
-	if cfg.hasPeers() {
-		n.proposer.checksumInterval = n.checksummer.interval
+		cfg:         cfg,
+		nodeID:      n.id,
+		process:     process,
+		batcher:     n.batcher,
+		followers:   n.followers,
+		checksummer: n.checksummer,
+		view:        n.stateMachine.view.Load,
+		version:     n.entryVersion,
+		wakeCh:      make(chan struct{}, 1),
 	}
 }
 

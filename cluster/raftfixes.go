@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 const (
@@ -93,17 +95,11 @@ func transferFlag(r *raft.Raft) *int32 {
 func retryDuringChange(ctx context.Context, take func() error) error {
 	for {
 		err := take()
-		if err == nil {
-			return nil
-		}
-		if !isChangeInProgress(err) {
+		if err == nil || !isChangeInProgress(err) {
 			return err
 		}
-
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, snapshotRetryPause, nil) {
 			return errChangeInProgress
-		case <-time.After(snapshotRetryPause):
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (r recoveryFSM) Apply(l *raft.Log) any {
 // Snapshot implements raft.FSM. raft.RecoverCluster calls it after the replay, for the first state of the new cluster.
 func (r recoveryFSM) Snapshot() (raft.FSMSnapshot, error) {
 	r.mu.Lock()
-	r.state.SkipLostTokens(r.clock.Wall().UnixMicro())
+	r.state.SkipLostTokens(r.cfg.Clock.Wall().UnixMicro())
 	r.mu.Unlock()
 
 	return r.stateMachine.Snapshot()

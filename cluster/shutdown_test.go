@@ -103,8 +103,8 @@ func TestDetachedWaitIsUncertainWithoutALeader(t *testing.T) {
 		began := time.Now()
 		w.Detach()
 		got := <-semtest.Done(w)
-		if took := time.Since(began); !errors.Is(got.Err, semaphore.Uncertain("")) || took != ws.hold {
-			t.Errorf("got %v after %v, want UNCERTAIN after %v", got, took, ws.hold)
+		if took := time.Since(began); !errors.Is(got.Err, semaphore.Uncertain("")) || took != ws.cfg.Hold {
+			t.Errorf("got %v after %v, want UNCERTAIN after %v", got, took, ws.cfg.Hold)
 		}
 		w.Detach()
 		time.Sleep(2 * time.Hour) // must not answer again

@@ -15,6 +15,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/cluster/internal/transport"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 // simCluster is a cluster in a synctest bubble, where time passes only while nothing happens: minutes of
@@ -112,7 +113,11 @@ func (b *simCluster) start(bn *simNode) {
 	n.wg.Go(func() { n.forwarder.Run(ctx) })
 	n.wg.Go(func() { n.followers.Run(ctx) })
 	n.wg.Go(func() { n.checksummer.run(ctx) })
-	n.wg.Go(func() { every(ctx, time.Second, func() { b.compareChecksum(n) }) })
+	n.wg.Go(func() {
+		for wakeup.Sleep(ctx, time.Second, nil) {
+			b.compareChecksum(n)
+		}
+	})
 	bn.mu.Lock()
 	bn.node, bn.trans, bn.power, bn.storage, bn.cancel = n, trans, power, store, cancel
 	bn.mu.Unlock()

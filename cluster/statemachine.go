@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"runtime"
 	"slices"
 	"sync"
@@ -25,19 +24,14 @@ var errSessionReplaced = errors.New("another process has connected to the leader
 //
 // Raft calls its methods from one goroutine. Other goroutines use only the atomic fields, and state under mu.
 type stateMachine struct {
+	cfg         Config
 	nodeID      string
 	process     uint64
-	clock       Clock
 	replier     *replier
 	checksummer *checksummer
 	followers   *forward.Server
-	metrics     *Metrics
-	logger      *slog.Logger
-	fatal       func(error) // does not return
-	wake        func()      // called after each entry, which may have made room for the next
+	wake        func() // called after each entry, which may have made room for the next
 	expired     func([]semaphore.Expiry)
-	applied     func(at time.Time, expired []semaphore.Expiry, changes []semaphore.Change) // may be nil
-	tallied     func([]semaphore.GroupTally)                                               // may be nil
 	// beforeApply waits until an entry is on this node's disk. It returns false if it never will be.
 	beforeApply func(index uint64) bool
 
@@ -61,11 +55,10 @@ type stateMachine struct {
 // stateView is an immutable summary of the state after an entry.
 type stateView struct {
 	version      int
-	caughtUp     bool // the state has a session for this process, and so every entry from before the process started
-	clock        fsm.Time
+	caughtUp     bool     // the state has a session for this process, and so every entry from before the process started
 	nextDeadline fsm.Time // valid if hasDeadline is set
 	hasDeadline  bool
-	hasBacklog   bool
+	hasBacklog   bool // the entry has left work for the next one
 	stats        fsm.Stats
 	nodes        fsm.Nodes
 }
@@ -82,7 +75,7 @@ type entryResult struct {
 
 func (m *stateMachine) setState(state *fsm.State) {
 	m.state = state
-	m.lastClock = clockReading{clock: state.Now(), seen: m.clock.Monotonic()}
+	m.lastClock = clockReading{clock: state.Now(), seen: m.cfg.Clock.Monotonic()}
 	m.publish()
 }
 
@@ -93,19 +86,12 @@ func (m *stateMachine) publish() {
 	m.view.Store(&stateView{
 		version:      m.state.Version(),
 		caughtUp:     hasSession,
-		clock:        m.state.Now(),
 		nextDeadline: next,
 		hasDeadline:  ok,
-		hasBacklog:   hasBacklog(m.state),
+		hasBacklog:   ok && next <= m.state.Now(),
 		stats:        m.state.Stats(),
 		nodes:        m.state.Nodes(),
 	})
-}
-
-// hasBacklog reports whether the last entry has left work for the next one.
-func hasBacklog(state *fsm.State) bool {
-	next, ok := state.NextDeadline()
-	return ok && next <= state.Now()
 }
 
 // ApplyBatch implements raft.BatchingFSM, which also receives configuration changes.
@@ -130,53 +116,53 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 
 // Apply implements raft.FSM. It returns an entryResult.
 func (m *stateMachine) Apply(l *raft.Log) any {
-	m.applyStart.Store(int64(m.clock.Monotonic()))
+	m.applyStart.Store(int64(m.cfg.Clock.Monotonic()))
 	defer m.applyEnded()
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	start := m.clock.Monotonic()
+	start := m.cfg.Clock.Monotonic()
 	result, err := m.state.Apply(l.Data, l.Term, m.wantsReplies)
 	if err != nil {
-		m.fatal(fmt.Errorf("apply log entry %d: %w", l.Index, err))
+		m.cfg.Fatal(fmt.Errorf("apply log entry %d: %w", l.Index, err))
 	}
 	if slices.Contains(result.Disconnected, m.process) && m.sessionReplaced() {
 		// Another process with this node's ID has taken over the session. If this process connected again, it would
 		// get a new session, and batches that it resends could be applied a second time.
-		m.fatal(errSessionReplaced)
+		m.cfg.Fatal(errSessionReplaced)
 	}
 	m.logBytes.Add(int64(len(l.Data)))
 	m.logEntries.Add(1)
-	m.logNanos.Add(int64(m.clock.Monotonic() - start))
+	m.logNanos.Add(int64(m.cfg.Clock.Monotonic() - start))
 
 	response := entryResult{stale: result.Stale, disconnected: len(result.Disconnected)}
 	switch {
 	case result.Stale:
-		m.metrics.staleEntries.Inc()
+		m.cfg.Metrics.staleEntries.Inc()
 	case result.TermStart != nil:
 		// This entry carries no time, so the last reading still holds.
 		response.clock = m.lastClock
 		response.sessions = m.state.Sessions()
 	default:
-		m.lastClock = clockReading{clock: m.state.Now(), seen: m.clock.Monotonic()}
+		m.lastClock = clockReading{clock: m.state.Now(), seen: m.cfg.Clock.Monotonic()}
 	}
 	m.publish()
 	m.checkTokenLead()
 	if result.ShortIdle && !m.warnedOfShortIdle {
 		m.warnedOfShortIdle = true
-		m.logger.Warn("semaphores take half of --max-memory or --max-semaphores, so those that an acquire creates now get a short idle time; "+
-			"for single-use names, add a template with a short idle time, or raise the limit", "idle", semaphore.CrowdedIdle)
+		m.cfg.Logger.Warn("semaphores take half of --max-memory or --max-semaphores, so those that an acquire creates now get "+
+			"a short idle time; for single-use names, add a template with a short idle time, or raise the limit", "idle", semaphore.CrowdedIdle)
 	}
 
 	m.replier.entryApplied(l.Term, result, m.state)
 	m.followers.Publish(result)
 	m.expired(result.Expired)
-	if m.tallied != nil && len(result.Tallies) > 0 && m.view.Load().caughtUp { // an earlier process has counted the rest
-		m.tallied(result.Tallies)
+	if m.cfg.Tallied != nil && len(result.Tallies) > 0 && m.view.Load().caughtUp { // an earlier process has counted the rest
+		m.cfg.Tallied(result.Tallies)
 	}
-	if m.applied != nil && len(result.Expired)+len(result.Changes) > 0 {
-		m.applied(time.UnixMicro(result.Wall), result.Expired, result.Changes)
+	if m.cfg.Applied != nil && len(result.Expired)+len(result.Changes) > 0 {
+		m.cfg.Applied(time.UnixMicro(result.Wall), result.Expired, result.Changes)
 	}
 	if string(l.Extensions) == checksumMark {
 		m.checksummer.schedule(l.Index, m.state)
@@ -187,7 +173,7 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 
 // applyEnded records the duration of an Apply.
 func (m *stateMachine) applyEnded() {
-	m.applyNanos.Store(int64(m.clock.Monotonic()) - m.applyStart.Load())
+	m.applyNanos.Store(int64(m.cfg.Clock.Monotonic()) - m.applyStart.Load())
 	m.applyStart.Store(0)
 }
 
@@ -195,7 +181,7 @@ func (m *stateMachine) applyEnded() {
 func (m *stateMachine) latency() time.Duration {
 	var running time.Duration
 	if start := m.applyStart.Load(); start != 0 { // first, so that an Apply that ends in between is not missed
-		running = m.clock.Monotonic() - time.Duration(start)
+		running = m.cfg.Clock.Monotonic() - time.Duration(start)
 	}
 	return max(running, time.Duration(m.applyNanos.Load()))
 }
@@ -203,10 +189,11 @@ func (m *stateMachine) latency() time.Duration {
 // checkTokenLead warns when the tokens get far ahead of this node's clock. Earlier backups do not know of that lead, so
 // a new cluster that is restored from one would issue lower tokens.
 func (m *stateMachine) checkTokenLead() {
-	lead := time.UnixMicro(m.state.LastToken()).Sub(m.clock.Wall())
+	lead := time.UnixMicro(m.state.LastToken()).Sub(m.cfg.Clock.Wall())
 	ahead := lead > semaphore.TokenTolerance
 	if ahead && !m.tokensAhead {
-		m.logger.Warn("fencing tokens are far ahead of the clock; check the clock, and take a new backup unless you have one from since they jumped",
+		m.cfg.Logger.Warn("fencing tokens are far ahead of the clock; check the clock, "+
+			"and take a new backup unless you have one from since they jumped",
 			"lead", lead.Round(time.Second))
 	}
 	m.tokensAhead = ahead
@@ -254,7 +241,7 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 		m.logEntries.Add(-coveredEntries)
 		m.logNanos.Add(-coveredNanos)
 	}
-	return snapshot{Snapshot: m.state.Snapshot(), metrics: m.metrics, persisted: persisted}, nil
+	return snapshot{Snapshot: m.state.Snapshot(), metrics: m.cfg.Metrics, persisted: persisted}, nil
 }
 
 // Restore implements raft.FSM. Despite its name, it reads a snapshot and has nothing to do with backups.
@@ -270,7 +257,7 @@ func (m *stateMachine) Restore(r io.ReadCloser) error {
 	runtime.GC()
 	state, err := fsm.ReadSnapshot(r)
 	if err != nil {
-		m.fatal(fmt.Errorf("install snapshot: %w", err))
+		m.cfg.Fatal(fmt.Errorf("install snapshot: %w", err))
 	}
 	m.setState(state)
 	m.replier.snapshotInstalled(state)

@@ -85,10 +85,7 @@ func checkAddress(name, address string) error {
 
 func dialable(address string) bool {
 	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return false
-	}
-	if host == "" || net.ParseIP(host).IsUnspecified() {
+	if err != nil || host == "" || net.ParseIP(host).IsUnspecified() {
 		return false
 	}
 	number, err := strconv.ParseUint(port, 10, 16)
