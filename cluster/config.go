@@ -14,7 +14,7 @@ import (
 )
 
 // MaxPeerConns is how many connections from other nodes a node accepts. Each takes a file descriptor.
-const MaxPeerConns = transport.DefaultMaxConns
+const MaxPeerConns = transport.MaxConns
 
 // PeerSecurity selects how nodes authenticate each other: with a shared secret, with mutual TLS, or not at all.
 type PeerSecurity = transport.Security

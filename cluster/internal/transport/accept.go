@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/socket"
+	"github.com/semserver/semserver/internal/wakeup"
 )
 
 const (
@@ -60,10 +61,7 @@ func (n *Network) acceptLoop() {
 		}
 		if err != nil {
 			n.warn("accept failed", n.listener.Addr().String(), err)
-			select {
-			case <-time.After(pause):
-			case <-n.ctx.Done():
-			}
+			wakeup.Sleep(n.ctx, pause, nil)
 			pause = min(2*pause, maxAcceptPause)
 			continue
 		}

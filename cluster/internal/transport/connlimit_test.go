@@ -217,7 +217,9 @@ func TestAcceptDoesNotSpinWhenItFails(t *testing.T) {
 }
 
 func TestPeersBeyondTheLimitAreRefused(t *testing.T) {
-	a, b := start(t, "a", Config{}), start(t, "b", Config{MaxConns: 2})
+	a, b := start(t, "a", Config{}), open(t, "b", Config{})
+	b.conns.maxConns = 2
+	b.serve(t)
 	var held []net.Conn
 	for range 2 {
 		c, _, err := a.Dial(t.Context(), b.Address(), Forward)
@@ -239,7 +241,9 @@ func TestPeersBeyondTheLimitAreRefused(t *testing.T) {
 }
 
 func TestHandshakesDoNotCountAgainstMaxConns(t *testing.T) {
-	a, b := start(t, "a", Config{}), start(t, "b", Config{MaxConns: 1})
+	a, b := start(t, "a", Config{}), open(t, "b", Config{})
+	b.conns.maxConns = 1
+	b.serve(t)
 	for range 10 {
 		dialSilent(t, b)
 	}

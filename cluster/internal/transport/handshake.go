@@ -78,15 +78,12 @@ func readHello(r io.Reader) (Purpose, Peer, error) {
 
 // writeJSON sends head, a length and v in one write.
 func writeJSON(w io.Writer, head []byte, v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("encode hello: %w", err)
-	}
+	text := encode(v)
 	if len(text) > maxHello {
 		return fmt.Errorf("handshake message has %d bytes; the limit is %d", len(text), maxHello)
 	}
 	head = binary.BigEndian.AppendUint16(head, uint16(len(text)))
-	_, err = w.Write(append(head, text...))
+	_, err := w.Write(append(head, text...))
 	return err
 }
 
@@ -131,10 +128,7 @@ func writeReject(w io.Writer, reason error) error {
 
 // truncate cuts text to at most limit bytes of valid UTF-8.
 func truncate(text string, limit int) string {
-	if len(text) > limit {
-		text = text[:limit]
-	}
-	return strings.ToValidUTF8(text, "")
+	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
 }
 
 // readHelloReply returns the peer's identity, or a *RejectedError.

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// DefaultMaxConns is the default of Config.MaxConns.
-	DefaultMaxConns = 256
+	// MaxConns limits authenticated connections, accepted plus dialed.
+	MaxConns = 256
 	// maxHandshakes limits accepted connections that have not authenticated yet.
 	maxHandshakes = 64
 	// strangerInterval is the time between two TLS handshakes with sources from which no peer has authenticated. A
@@ -31,7 +31,6 @@ type Config struct {
 	Listen    string // host:port
 	Advertise string // host:port at which peers reach this node; the default is Listen
 	Security  Security
-	MaxConns  int          // limit on authenticated connections, accepted plus dialed; 0 means DefaultMaxConns
 	Logger    *slog.Logger // optional
 }
 
@@ -70,9 +69,6 @@ type Handler struct {
 
 // Listen validates the configuration and binds the port. The caller must call Serve and Close.
 func Listen(cfg Config) (*Network, error) {
-	if cfg.MaxConns < 0 {
-		return nil, errors.New("the limit on connections between peers must not be negative")
-	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	creds, err := cfg.Security.loadCredentials(cfg.Listen, cfg.Advertise, cfg.Logger)
 	if err != nil {
@@ -110,7 +106,7 @@ func newNetwork(cfg Config, creds credentials, l net.Listener) *Network {
 		creds:    creds,
 		log:      loglimit.New(cfg.Logger, loglimit.Interval),
 		timeout:  handshakeTimeout,
-		conns:    newConnTable(cmp.Or(cfg.MaxConns, DefaultMaxConns), maxHandshakes),
+		conns:    newConnTable(MaxConns, maxHandshakes),
 
 		strangerTicks: time.Tick(strangerInterval),
 	}

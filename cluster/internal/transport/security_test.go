@@ -54,7 +54,6 @@ func TestListenRefusesWhatCheckRefuses(t *testing.T) {
 	for _, cfg := range []Config{
 		{Listen: "0.0.0.0:0", Advertise: "127.0.0.1:7361"},
 		{Listen: "127.0.0.1:0", Security: Security{Secret: []byte("short")}},
-		{Listen: "127.0.0.1:0", MaxConns: -1},
 		{Listen: "127.0.0.1:99999"},
 	} {
 		if n, err := Listen(cfg); err == nil {
