@@ -1,10 +1,10 @@
 package client
 
 import (
-	"container/heap"
-	"slices"
 	"sync"
 	"time"
+
+	"github.com/semserver/semserver/internal/heap"
 )
 
 // alarmClock calls functions at given times, which are values of Client.now. It is safe for concurrent use.
@@ -15,7 +15,7 @@ type alarmClock struct {
 	now func() time.Duration
 
 	mu       sync.Mutex
-	alarms   alarmHeap
+	alarms   heap.Heap[*alarm]
 	closed   bool
 	timer    *time.Timer   // calls check; nil before the first alarm
 	checkAt  time.Time     // when timer fires, on Go's clock; zero if it is not running, and then there are no alarms
@@ -26,8 +26,11 @@ type alarmClock struct {
 type alarm struct {
 	at    time.Duration
 	ring  func()
-	index int // position in alarmClock.alarms; stale once the alarm has left it
+	index int // in alarmClock.alarms
 }
+
+func (a *alarm) Before(other *alarm) bool { return a.at < other.at }
+func (a *alarm) HeapIndex() *int          { return &a.index }
 
 func newAlarmClock(now func() time.Duration) *alarmClock {
 	return &alarmClock{now: now, interval: Forever}
@@ -44,7 +47,7 @@ func (c *alarmClock) set(at, tolerance time.Duration, ring func()) *alarm {
 		return a
 	}
 
-	heap.Push(&c.alarms, a)
+	c.alarms.Push(a)
 	c.interval = min(c.interval, tolerance)
 	c.schedule(c.now())
 	return a
@@ -55,11 +58,7 @@ func (c *alarmClock) set(at, tolerance time.Duration, ring func()) *alarm {
 func (c *alarmClock) cancel(a *alarm) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	pending := a.index < len(c.alarms) && c.alarms[a.index] == a
-	if pending {
-		heap.Remove(&c.alarms, a.index)
-	}
-	return pending
+	return c.alarms.Remove(a)
 }
 
 // close makes all alarms ring at once, including those that are set later.
@@ -91,7 +90,7 @@ func (c *alarmClock) check() {
 // ringUntil rings the alarms that are due at t. The caller holds c.mu.
 func (c *alarmClock) ringUntil(t time.Duration) {
 	for len(c.alarms) > 0 && c.alarms[0].at <= t {
-		go heap.Pop(&c.alarms).(*alarm).ring()
+		go c.alarms.Pop().ring()
 	}
 }
 
@@ -109,29 +108,4 @@ func (c *alarmClock) schedule(now time.Duration) {
 		return
 	}
 	c.timer.Reset(delay)
-}
-
-// alarmHeap is a priority queue of alarms by time. It implements heap.Interface.
-type alarmHeap []*alarm
-
-func (h alarmHeap) Len() int           { return len(h) }
-func (h alarmHeap) Less(i, j int) bool { return h[i].at < h[j].at }
-
-func (h alarmHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].index = i
-	h[j].index = j
-}
-
-func (h *alarmHeap) Push(element any) {
-	a := element.(*alarm)
-	a.index = len(*h)
-	*h = append(*h, a)
-}
-
-func (h *alarmHeap) Pop() any {
-	last := len(*h) - 1
-	a := (*h)[last]
-	*h = slices.Delete(*h, last, last+1)
-	return a
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"cmp"
-	"container/heap"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/internal/heap"
 	"github.com/semserver/semserver/internal/resp"
 	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
@@ -40,7 +40,7 @@ type wait struct {
 	superseded int           // SUPERSEDED replies that settle has attributed to unresolved attempts
 
 	queued    bool // the server has replied WAITING to an attempt
-	heapIndex int  // position in waits.unsent; stale while the wait is elsewhere
+	heapIndex int  // in waits.unsent
 	withdrawn bool // the caller has given up, so the wait is not resent
 }
 
@@ -51,6 +51,9 @@ func newWait(r *request, now time.Duration) *wait {
 	}
 	return w
 }
+
+func (w *wait) Before(other *wait) bool { return w.order < other.order }
+func (w *wait) HeapIndex() *int         { return &w.heapIndex }
 
 // outlasts reports whether the wait goes on after err, although the retry timeout has passed.
 func (w *wait) outlasts(err error, now time.Duration) bool {
@@ -85,7 +88,7 @@ type waits struct {
 
 	// unsent holds the waits that need an attempt.
 	// Invariant: it is empty unless conn is nil or unanswered == window.
-	unsent waitHeap
+	unsent heap.Heap[*wait]
 
 	delayed    map[string]*backoff // waits that pause after a temporary error, by semaphore
 	sent       map[string]*wait    // waits with an open attempt, by tag
@@ -120,7 +123,7 @@ func (ws *waits) add(w *wait) {
 		ws.lastOrder++
 		w.order = ws.lastOrder
 	}
-	heap.Push(&ws.unsent, w)
+	ws.unsent.Push(w)
 	if ws.conn != nil {
 		ws.flush()
 		return
@@ -148,7 +151,7 @@ func (ws *waits) withdraw(w *wait) {
 	}
 
 	// If the wait is in neither place, it already has its outcome.
-	removed := ws.unsent.remove(w) || ws.removeDelayed(w)
+	removed := ws.unsent.Remove(w) || ws.removeDelayed(w)
 	if removed {
 		w.outcome <- outcome{err: errWithdrawn}
 	}
@@ -167,7 +170,7 @@ func (ws *waits) removeDelayed(w *wait) bool {
 // flush sends unsent waits until the window is full.
 func (ws *waits) flush() {
 	for ws.conn != nil && ws.unanswered < window && len(ws.unsent) > 0 {
-		w := heap.Pop(&ws.unsent).(*wait)
+		w := ws.unsent.Pop()
 
 		// Earlier waits of this semaphore are in a backoff. Join them, or this wait would get ahead of them in
 		// the server's queue.
@@ -275,7 +278,7 @@ func (ws *waits) resend(w *wait) {
 		w.outcome <- outcome{err: errWithdrawn}
 		return
 	}
-	heap.Push(&ws.unsent, w)
+	ws.unsent.Push(w)
 }
 
 // resetRetries forgets the failures so far, because a server has answered.
@@ -440,37 +443,3 @@ func (ws *waits) giveUpUnsent() {
 }
 
 func byArrival(a, b *wait) int { return cmp.Compare(a.order, b.order) }
-
-// waitHeap is a priority queue of waits by order of arrival. It implements heap.Interface.
-type waitHeap []*wait
-
-func (h waitHeap) Len() int           { return len(h) }
-func (h waitHeap) Less(i, j int) bool { return h[i].order < h[j].order }
-
-func (h waitHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].heapIndex = i
-	h[j].heapIndex = j
-}
-
-func (h *waitHeap) Push(element any) {
-	w := element.(*wait)
-	w.heapIndex = len(*h)
-	*h = append(*h, w)
-}
-
-func (h *waitHeap) Pop() any {
-	last := len(*h) - 1
-	w := (*h)[last]
-	*h = slices.Delete(*h, last, last+1)
-	return w
-}
-
-// remove takes w out of the heap, and reports whether it was there.
-func (h *waitHeap) remove(w *wait) bool {
-	found := w.heapIndex < len(*h) && (*h)[w.heapIndex] == w
-	if found {
-		heap.Remove(h, w.heapIndex)
-	}
-	return found
-}

@@ -1,8 +1,9 @@
 package limit
 
 import (
-	"container/heap"
 	"container/list"
+
+	"github.com/semserver/semserver/internal/heap"
 )
 
 // ranking orders the evictable connections. A flood can come from as many addresses as there are connections, so each
@@ -13,10 +14,10 @@ type ranking struct {
 	clock   uint64                  // counts the calls of add, and so orders the slots by their last use
 }
 
-// userSlots holds the evictable connections of one user. It is a [heap.Interface] with the greediest client on top.
+// userSlots holds the evictable connections of one user.
 type userSlots struct {
 	count   int
-	clients []*clientSlots
+	clients heap.Heap[*clientSlots] // the greediest first
 }
 
 // clientSlots holds the evictable connections of one client.
@@ -43,14 +44,14 @@ func (r *ranking) add(s *Slot) {
 
 	if client := r.clients[s.client]; client != nil {
 		s.element = client.slots.PushBack(s)
-		heap.Fix(user, client.index)
+		user.clients.Fix(client)
 		return
 	}
 
 	client := &clientSlots{}
 	s.element = client.slots.PushBack(s)
 	r.clients[s.client] = client
-	heap.Push(user, client)
+	user.clients.Push(client)
 }
 
 func (r *ranking) remove(s *Slot) {
@@ -63,10 +64,10 @@ func (r *ranking) remove(s *Slot) {
 	client := r.clients[s.client]
 	if client.slots.Len() > 1 {
 		client.slots.Remove(s.element)
-		heap.Fix(user, client.index)
+		user.clients.Fix(client)
 		return
 	}
-	heap.Remove(user, client.index)
+	user.clients.Remove(client)
 	delete(r.clients, s.client)
 }
 
@@ -90,11 +91,11 @@ func (u *userSlots) before(other *userSlots) bool {
 	if u.count != other.count {
 		return u.count > other.count
 	}
-	return u.clients[0].before(other.clients[0])
+	return u.clients[0].Before(other.clients[0])
 }
 
-// before reports whether c loses a connection before other does.
-func (c *clientSlots) before(other *clientSlots) bool {
+// Before reports whether c loses a connection before other does.
+func (c *clientSlots) Before(other *clientSlots) bool {
 	if c.slots.Len() != other.slots.Len() {
 		return c.slots.Len() > other.slots.Len()
 	}
@@ -103,26 +104,4 @@ func (c *clientSlots) before(other *clientSlots) bool {
 
 func (c *clientSlots) oldest() *Slot { return c.slots.Front().Value.(*Slot) }
 
-func (u *userSlots) Len() int { return len(u.clients) }
-
-func (u *userSlots) Less(i, j int) bool { return u.clients[i].before(u.clients[j]) }
-
-func (u *userSlots) Swap(i, j int) {
-	u.clients[i], u.clients[j] = u.clients[j], u.clients[i]
-	u.clients[i].index = i
-	u.clients[j].index = j
-}
-
-func (u *userSlots) Push(x any) {
-	client := x.(*clientSlots)
-	client.index = len(u.clients)
-	u.clients = append(u.clients, client)
-}
-
-func (u *userSlots) Pop() any {
-	last := len(u.clients) - 1
-	client := u.clients[last]
-	u.clients[last] = nil
-	u.clients = u.clients[:last]
-	return client
-}
+func (c *clientSlots) HeapIndex() *int { return &c.index }

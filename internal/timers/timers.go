@@ -1,16 +1,17 @@
 package timers
 
 import (
-	"container/heap"
 	"sync"
 	"time"
+
+	"github.com/semserver/semserver/internal/heap"
 )
 
 // Queue is a set of timers whose functions run one at a time, earliest first. The zero value is an empty queue.
 // It is safe for concurrent use, also from those functions.
 type Queue struct {
 	mu      sync.Mutex
-	pending timerHeap
+	pending heap.Heap[*Timer]
 	running bool // a goroutine is in run, and will set alarm when it is done
 
 	// alarm calls run. It is nil before the first use.
@@ -24,10 +25,14 @@ type Timer struct {
 	queue *Queue
 	when  time.Time
 	f     func()
-	index int // in queue.pending, or notPending
+	index int // in queue.pending
 }
 
-const notPending = -1
+// Before implements [heap.Item].
+func (t *Timer) Before(other *Timer) bool { return t.when.Before(other.when) }
+
+// HeapIndex implements [heap.Item].
+func (t *Timer) HeapIndex() *int { return &t.index }
 
 // AfterFunc calls f after d has passed. f must not block for long, because it delays the other timers.
 func (q *Queue) AfterFunc(d time.Duration, f func()) *Timer {
@@ -35,7 +40,7 @@ func (q *Queue) AfterFunc(d time.Duration, f func()) *Timer {
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	heap.Push(&q.pending, t)
+	q.pending.Push(t)
 
 	// Leave the alarm alone if run is going to set it, or if an earlier timer has already set it.
 	if q.running || t.index > 0 {
@@ -54,11 +59,7 @@ func (t *Timer) Stop() {
 	q := t.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if t.index == notPending {
-		return
-	}
-	heap.Remove(&q.pending, t.index)
-	if len(q.pending) == 0 {
+	if q.pending.Remove(t) && len(q.pending) == 0 {
 		q.alarm.Stop() // an armed alarm would keep the queue and its owner from being garbage collected
 	}
 }
@@ -73,7 +74,7 @@ func (q *Queue) run() {
 
 	q.running = true
 	for len(q.pending) > 0 && time.Until(q.pending[0].when) <= 0 {
-		t := heap.Pop(&q.pending).(*Timer)
+		t := q.pending.Pop()
 		q.mu.Unlock()
 		t.f()
 		q.mu.Lock()
@@ -83,31 +84,4 @@ func (q *Queue) run() {
 	if len(q.pending) > 0 {
 		q.alarm.Reset(time.Until(q.pending[0].when))
 	}
-}
-
-// timerHeap implements [heap.Interface], and keeps Timer.index up to date.
-type timerHeap []*Timer
-
-func (h timerHeap) Len() int           { return len(h) }
-func (h timerHeap) Less(i, j int) bool { return h[i].when.Before(h[j].when) }
-
-func (h timerHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].index = i
-	h[j].index = j
-}
-
-func (h *timerHeap) Push(x any) {
-	t := x.(*Timer)
-	t.index = len(*h)
-	*h = append(*h, t)
-}
-
-func (h *timerHeap) Pop() any {
-	last := len(*h) - 1
-	t := (*h)[last]
-	t.index = notPending
-	(*h)[last] = nil
-	*h = (*h)[:last]
-	return t
 }
