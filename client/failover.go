@@ -130,13 +130,8 @@ func (f *failover) serve(index int, socket *resp.Conn, target string) *search {
 
 // pause sleeps for d. A new request cuts it short, but not below minBackoff.
 func (f *failover) pause(d time.Duration) {
-	if !wakeup.Sleep(f.ctx, min(d, minBackoff), nil) {
-		return
-	}
-	select {
-	case <-time.After(d - minBackoff):
-	case <-f.demand:
-	case <-f.ctx.Done():
+	if wakeup.Sleep(f.ctx, min(d, minBackoff), nil) {
+		wakeup.Sleep(f.ctx, d-minBackoff, f.demand)
 	}
 }
 

@@ -88,7 +88,7 @@ func (c *Client) Position(ctx context.Context, name, holder string) (int64, erro
 // Unstable: it may change in any release.
 func (c *Client) Holders(ctx context.Context, name string) iter.Seq2[HolderInfo, error] {
 	return paginate(func(cursor string) (string, []HolderInfo, error) {
-		return fetchPage[HolderInfo](ctx, c, "SEM.HOLDERS", name, "CURSOR", cursor)
+		return fetchPage[HolderInfo](ctx, c, pageSize, "SEM.HOLDERS", name, "CURSOR", cursor)
 	})
 }
 
@@ -113,7 +113,7 @@ func (c *Client) firstHolders(ctx context.Context, name string, n, count int, op
 	for len(holders) < n {
 		count = min(count, pageSize)
 		args := append([]any{"SEM.HOLDERS", name, "CURSOR", cursor}, options...)
-		next, rows, err := fetchRows[HolderInfo](ctx, c, count, args...)
+		next, rows, err := fetchPage[HolderInfo](ctx, c, count, args...)
 		if err != nil {
 			return nil, err
 		}
@@ -141,7 +141,7 @@ func (c *Client) findHolder(ctx context.Context, name, holder string) (HolderInf
 // Unstable: it may change in any release.
 func (c *Client) Waiters(ctx context.Context, name string) iter.Seq2[WaiterInfo, error] {
 	return paginate(func(cursor string) (string, []WaiterInfo, error) {
-		return fetchPage[WaiterInfo](ctx, c, "SEM.WAITERS", name, "CURSOR", cursor)
+		return fetchPage[WaiterInfo](ctx, c, pageSize, "SEM.WAITERS", name, "CURSOR", cursor)
 	})
 }
 
@@ -149,7 +149,7 @@ func (c *Client) Waiters(ctx context.Context, name string) iter.Seq2[WaiterInfo,
 // Unstable: it may change in any release.
 func (c *Client) Groups(ctx context.Context, name string) iter.Seq2[GroupInfo, error] {
 	return paginate(func(cursor string) (string, []GroupInfo, error) {
-		return fetchPage[GroupInfo](ctx, c, "SEM.GROUPS", name, "CURSOR", cursor)
+		return fetchPage[GroupInfo](ctx, c, pageSize, "SEM.GROUPS", name, "CURSOR", cursor)
 	})
 }
 
@@ -157,7 +157,7 @@ func (c *Client) Groups(ctx context.Context, name string) iter.Seq2[GroupInfo, e
 // command, however many groups there are.
 // Unstable: it may change in any release.
 func (c *Client) FindGroup(ctx context.Context, name, group string) (GroupInfo, bool, error) {
-	_, rows, err := fetchPage[GroupInfo](ctx, c, "SEM.GROUPS", name, "GROUP", group)
+	_, rows, err := fetchPage[GroupInfo](ctx, c, pageSize, "SEM.GROUPS", name, "GROUP", group)
 	if err != nil || len(rows) == 0 {
 		return GroupInfo{}, false, err
 	}
@@ -168,7 +168,7 @@ func (c *Client) FindGroup(ctx context.Context, name, group string) (GroupInfo, 
 // Unstable: it may change in any release.
 func (c *Client) Names(ctx context.Context, pattern string) iter.Seq2[string, error] {
 	return paginate(func(cursor string) (string, []string, error) {
-		return fetchPage[string](ctx, c, "SEM.SCAN", cursor, "MATCH", pattern)
+		return fetchPage[string](ctx, c, pageSize, "SEM.SCAN", cursor, "MATCH", pattern)
 	})
 }
 
@@ -176,7 +176,7 @@ func (c *Client) Names(ctx context.Context, pattern string) iter.Seq2[string, er
 // Unstable: it may change in any release.
 func (c *Client) Semaphores(ctx context.Context, pattern string) iter.Seq2[Info, error] {
 	return paginate(func(cursor string) (string, []Info, error) {
-		next, names, err := fetchPage[string](ctx, c, "SEM.SCAN", cursor, "MATCH", pattern)
+		next, names, err := fetchPage[string](ctx, c, pageSize, "SEM.SCAN", cursor, "MATCH", pattern)
 		if err != nil || len(names) == 0 {
 			return next, nil, err
 		}
@@ -211,13 +211,8 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 	return infos, nil
 }
 
-// fetchPage runs a command that replies with a cursor and a list of rows.
-func fetchPage[T any](ctx context.Context, c *Client, args ...any) (next string, rows arrayOf[T], err error) {
-	return fetchRows[T](ctx, c, pageSize, args...)
-}
-
-// fetchRows is like fetchPage, for a page of about count rows.
-func fetchRows[T any](ctx context.Context, c *Client, count int, args ...any) (next string, rows arrayOf[T], err error) {
+// fetchPage runs a command that replies with a cursor and a list of about count rows.
+func fetchPage[T any](ctx context.Context, c *Client, count int, args ...any) (next string, rows arrayOf[T], err error) {
 	result, err := c.failover.exec(ctx, ordinary, readOnly, append(args, "COUNT", count))
 	if err != nil {
 		return "", nil, err

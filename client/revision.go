@@ -45,8 +45,8 @@ func (c *Client) SetGroups(ctx context.Context, name string, changes []GroupChan
 			return confirmed, err
 		}
 
-		// A chain breaks if the server splits the pipeline, if another change comes between, or if a node does not know CHAINED
-		// yet. The first rejected command then leads the next chain, where its error counts.
+		// A chain breaks if the server splits the pipeline, or if another change comes between. The first rejected command then
+		// leads the next chain, where its error counts.
 		accepted := slices.IndexFunc(replies, isError)
 		if accepted < 0 {
 			accepted = len(replies)

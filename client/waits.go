@@ -300,9 +300,12 @@ func (ws *waits) recordFailure(w *wait, cause error) (retry bool) {
 	if !exhausted {
 		return true
 	}
+	return ws.giveUp(w, unavailable(cause), ws.limit.now())
+}
 
-	err := unavailable(cause)
-	now := ws.limit.now()
+// giveUp fails a wait with err, or lets it fail open. If the wait outlasts err, or cannot fail open yet, giveUp reports
+// instead that the caller must retry it.
+func (ws *waits) giveUp(w *wait, err error, now time.Duration) (retry bool) {
 	if w.outlasts(err, now) {
 		return true
 	}
@@ -415,26 +418,15 @@ func (ws *waits) endGrace() {
 	}
 }
 
-// giveUpUnsent fails the unsent waits with ws.outage, or lets them fail open, oldest first. Those that outlast the
-// outage, or cannot fail open yet, get another outageGrace.
+// giveUpUnsent gives up on the unsent waits with ws.outage, oldest first. Those that go on get another outageGrace.
 func (ws *waits) giveUpUnsent() {
 	all := ws.unsent
 	ws.unsent = nil
 	slices.SortFunc(all, byArrival)
 
 	now := ws.limit.now()
-	allowsFailOpen := mayFailOpen(ws.outage)
 	for _, w := range all {
-		var retry bool
-		switch {
-		case w.outlasts(ws.outage, now):
-			retry = true
-		case w.failOpen && allowsFailOpen:
-			retry = ws.failOpen.decide(w, ws.outage, now)
-		default:
-			w.outcome <- outcome{err: ws.outage}
-		}
-
+		retry := ws.giveUp(w, ws.outage, now)
 		if retry {
 			ws.resend(w)
 			ws.startGrace()
