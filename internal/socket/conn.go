@@ -15,18 +15,21 @@ const (
 	maxLingerBytes = 1 << 20
 )
 
+// rawConn lets Conn embed the deadlines and addresses of its socket, without exporting a way around TLS.
+type rawConn = net.Conn
+
 // Conn is a client's connection. It is a [net.Conn] that carries plain text, also if the client uses TLS.
 //
 // Any goroutine may call Abort and the methods for deadlines and addresses. The others belong to the
 // goroutine that serves the connection. Without a write timeout, one Read may also run beside them, as net/http needs.
 type Conn struct {
 	// These fields never change.
-	raw net.Conn  // as accepted
-	sys *syscalls // on raw; nil if raw has no file descriptor
-	ip  net.IP    // the client's; nil unless the network is TCP
+	rawConn           // as accepted
+	sys     *syscalls // on rawConn; nil if that has no file descriptor
+	ip      net.IP    // the client's; nil unless the network is TCP
 
 	// These fields change only if Handshake finds that the client does not use TLS.
-	stream        io.ReadWriteCloser // raw, or TLS on top of it
+	stream        io.ReadWriteCloser // rawConn, or TLS on top of it
 	tls           *tlsLayer          // nil without TLS
 	hasClientCert bool
 
@@ -40,7 +43,7 @@ type Conn struct {
 func New(accepted net.Conn, port *TLS) *Conn {
 	EnableKeepAlive(accepted)
 
-	c := &Conn{raw: accepted, sys: newSyscalls(accepted), stream: accepted}
+	c := &Conn{rawConn: accepted, sys: newSyscalls(accepted), stream: accepted}
 	if tcp, ok := accepted.RemoteAddr().(*net.TCPAddr); ok {
 		c.ip = tcp.IP
 	}
@@ -59,10 +62,10 @@ func (c *Conn) IP() string {
 }
 
 // Address returns the client's host:port, or "unix".
-func (c *Conn) Address() string { return formatAddr(c.raw.RemoteAddr()) }
+func (c *Conn) Address() string { return formatAddr(c.RemoteAddr()) }
 
 // LocalAddress is like Address, for the server's end.
-func (c *Conn) LocalAddress() string { return formatAddr(c.raw.LocalAddr()) }
+func (c *Conn) LocalAddress() string { return formatAddr(c.LocalAddr()) }
 
 // formatAddr returns host:port, or "unix" for the unnamed end of a Unix socket.
 func formatAddr(a net.Addr) string {
@@ -119,7 +122,7 @@ func (c *Conn) extendWriteDeadline() {
 	deadline := CoarseDeadline(c.writeDeadline, time.Now(), c.writeTimeout)
 	if deadline != c.writeDeadline {
 		c.writeDeadline = deadline
-		c.raw.SetWriteDeadline(deadline)
+		c.SetWriteDeadline(deadline)
 	}
 }
 
@@ -135,7 +138,7 @@ func CoarseDeadline(current, now time.Time, timeout time.Duration) time.Time {
 
 // CloseWrite closes the sending side. It returns [errors.ErrUnsupported] if the network cannot do that.
 func (c *Conn) CloseWrite() error {
-	var layer any = c.raw
+	var layer any = c.rawConn
 	if c.tls != nil {
 		layer = c.stream
 	}
@@ -153,8 +156,8 @@ func (c *Conn) Linger() {
 		return
 	}
 
-	c.raw.SetReadDeadline(time.Now().Add(LingerTime))
-	_, _ = io.CopyN(io.Discard, c.raw, maxLingerBytes) // ends with the deadline or the client's close
+	c.SetReadDeadline(time.Now().Add(LingerTime))
+	_, _ = io.CopyN(io.Discard, c.rawConn, maxLingerBytes) // ends with the deadline or the client's close
 }
 
 // Close implements net.Conn. With TLS it sends close_notify, which can block for seconds.
@@ -163,20 +166,5 @@ func (c *Conn) Close() error { return c.stream.Close() }
 // Abort closes the connection without blocking.
 func (c *Conn) Abort() {
 	c.aborted.Store(true)
-	c.raw.Close()
+	c.rawConn.Close()
 }
-
-// LocalAddr implements net.Conn.
-func (c *Conn) LocalAddr() net.Addr { return c.raw.LocalAddr() }
-
-// RemoteAddr implements net.Conn.
-func (c *Conn) RemoteAddr() net.Addr { return c.raw.RemoteAddr() }
-
-// SetDeadline implements net.Conn.
-func (c *Conn) SetDeadline(t time.Time) error { return c.raw.SetDeadline(t) }
-
-// SetReadDeadline implements net.Conn.
-func (c *Conn) SetReadDeadline(t time.Time) error { return c.raw.SetReadDeadline(t) }
-
-// SetWriteDeadline implements net.Conn.
-func (c *Conn) SetWriteDeadline(t time.Time) error { return c.raw.SetWriteDeadline(t) }

@@ -40,7 +40,7 @@ func (c *Conn) UsesTLS() bool { return c.tls != nil }
 func (c *Conn) startTLS(port *TLS) {
 	config := port.config()
 	c.hasClientCert = config.ClientAuth == tls.RequireAndVerifyClientCert
-	c.tls = &tlsLayer{Conn: c.raw, owner: c, port: port}
+	c.tls = &tlsLayer{Conn: c.rawConn, owner: c, port: port}
 	c.stream = tls.Server(c.tls, config)
 }
 
@@ -61,7 +61,7 @@ func (c *Conn) Handshake(ctx context.Context) error {
 	if errors.Is(err, ErrPlaintext) {
 		c.tls = nil
 		c.hasClientCert = false
-		c.stream = &rewound{Conn: c.raw, unread: layer.plaintext}
+		c.stream = rewound{io.MultiReader(bytes.NewReader(layer.plaintext), c.rawConn), c.rawConn}
 	}
 	layer.established = err == nil
 	return err
@@ -147,15 +147,6 @@ func (l *tlsLayer) stopComputing() {
 
 // rewound is a connection whose first bytes can be read again.
 type rewound struct {
-	net.Conn
-	unread []byte
-}
-
-func (r *rewound) Read(b []byte) (int, error) {
-	if len(r.unread) == 0 {
-		return r.Conn.Read(b)
-	}
-	n := copy(b, r.unread)
-	r.unread = r.unread[n:]
-	return n, nil
+	io.Reader
+	io.WriteCloser
 }
