@@ -59,15 +59,13 @@ func DefaultConfig() Config {
 
 // Validate returns an error for the first invalid setting. The error names the setting by its flag.
 func (c Config) Validate() error {
-	rangeChecks := []error{
+	err := cmp.Or(
 		checkRange("--max-wait", c.MaxWait, 0, semaphore.MaxDuration),
 		checkRange("--max-lease", c.MaxLease, time.Millisecond, semaphore.MaxDuration),
 		checkRange("--max-clients", c.MaxClients, 1, 1<<30),
-	}
-	for _, err := range rangeChecks {
-		if err != nil {
-			return err
-		}
+	)
+	if err != nil {
+		return err
 	}
 
 	if c.Limits.DefaultLease > c.MaxLease {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"maps"
-	"net"
 	"slices"
 	"time"
 
@@ -96,23 +95,4 @@ func (s *Server) addTask() bool {
 	}
 	s.wg.Add(1)
 	return true
-}
-
-// addListener registers l for Shutdown. It returns false if the server is already shutting down.
-func (s *Server) addListener(l net.Listener) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.shuttingDown() {
-		return false
-	}
-	s.wg.Add(1)
-	s.listeners[l] = struct{}{}
-	return true
-}
-
-func (s *Server) removeListener(l net.Listener) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.listeners, l)
-	s.wg.Done()
 }

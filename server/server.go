@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
-	"maps"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/session"
 	"github.com/semserver/semserver/internal/socket"
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/internal/stream"
 )
@@ -54,9 +54,8 @@ type Server struct {
 	stop    context.CancelFunc
 	wg      sync.WaitGroup // counts listeners, connections and rejections
 
-	mu        sync.Mutex // guards the fields below
-	listeners map[net.Listener]struct{}
-	conns     map[uint64]*conn
+	mu    sync.Mutex // also guards conns
+	conns map[uint64]*conn
 }
 
 // New returns a server for backend. The configuration must pass [Config.Validate].
@@ -78,7 +77,6 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		listings:      limit.NewGate(maxRowsInProgress),
 		backups:       limit.NewGate(maxBackups),
 		tlsRejections: limit.NewGate(maxTLSRejections),
-		listeners:     map[net.Listener]struct{}{},
 		conns:         map[uint64]*conn{},
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
@@ -107,11 +105,17 @@ func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
 
 // serve accepts the connections of one listener. port is nil without TLS.
 func (s *Server) serve(l net.Listener, port *socket.TLS) error {
-	defer l.Close()
-	if !s.addListener(l) {
+	if !s.addTask() {
+		l.Close()
 		return nil
 	}
-	defer s.removeListener(l)
+	defer s.wg.Done()
+
+	// A second call waits for the first, so the port is free when Shutdown returns.
+	closeListener := sync.OnceFunc(func() { l.Close() })
+	defer closeListener()
+	stop := context.AfterFunc(s.running, closeListener)
+	defer stop()
 
 	for {
 		raw, err := s.acceptWithRetry(l)
@@ -142,10 +146,7 @@ func (s *Server) acceptWithRetry(l net.Listener) (net.Conn, error) {
 		}
 
 		s.warnings.Warn("accept failed", "address", l.Addr().String(), "error", err, "retry_in", backoff)
-		select {
-		case <-time.After(backoff):
-		case <-s.running.Done():
-		}
+		wakeup.Sleep(s.running, backoff, nil)
 		backoff = min(2*backoff, maxAcceptBackoff)
 	}
 }
@@ -186,13 +187,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.sessions.Stop()
 
 	s.mu.Lock()
-	s.stop()
-	listeners := maps.Clone(s.listeners)
+	s.stop() // closes the listeners
 	s.mu.Unlock()
-
-	for l := range listeners {
-		l.Close()
-	}
 
 	// Interrupt the reads. Each connection then notices the shutdown, and closes itself.
 	for _, c := range s.allConns() {
