@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/wakeup"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -49,12 +50,7 @@ func (s *Session) Authenticate(credentials Credentials) (Login, error) {
 
 // DelayRetry sleeps for WrongPasswordDelay, or until the service stops. It reports whether the service has stopped.
 func (s *Session) DelayRetry() (stopped bool) {
-	select {
-	case <-time.After(WrongPasswordDelay):
-		return false
-	case <-s.service.stopped:
-		return true
-	}
+	return !wakeup.Sleep(s.service.running, WrongPasswordDelay, nil)
 }
 
 // Become switches to the user of a login that Authenticate has just returned.

@@ -173,11 +173,6 @@ func (s *Service) Stats() Stats {
 // valueOf reads a counter or a gauge.
 func valueOf(m prometheus.Metric) int64 {
 	var sample dto.Metric
-	if err := m.Write(&sample); err != nil {
-		return 0
-	}
-	if sample.Counter != nil {
-		return int64(sample.Counter.GetValue())
-	}
-	return int64(sample.Gauge.GetValue())
+	_ = m.Write(&sample)                                              // never fails for these kinds
+	return int64(sample.Counter.GetValue() + sample.Gauge.GetValue()) // one of them is nil, which reads as 0
 }

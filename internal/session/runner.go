@@ -168,7 +168,7 @@ func (r *Runner) sleep(ctx context.Context) (connected bool) {
 	s := r.session
 	select {
 	case <-s.woken:
-	case <-s.service.stopped:
+	case <-s.service.running.Done():
 	case <-s.users.replaced:
 	case <-ctx.Done():
 		return false

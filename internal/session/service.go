@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 
@@ -54,9 +55,10 @@ type Service struct {
 	// by name, so that it survives a reload of the users.
 	waitsByUser sync.Map
 
-	// Invariant: nothing is added to runs once stopped is closed. mu is held for both.
+	// Invariant: nothing is added to runs once running has ended. mu is held for both.
 	mu      sync.Mutex
-	stopped chan struct{}
+	running context.Context // ends with Stop
+	stop    context.CancelFunc
 	runs    sync.WaitGroup // counts the calls of Runner.Run
 }
 
@@ -75,8 +77,8 @@ func NewService(backend semaphore.Backend, commands *command.Table, cfg Config) 
 		cfg:      cfg,
 		metrics:  newMetrics(cfg.Registerer, commands),
 		warnings: loglimit.New(cfg.Logger, loglimit.Interval),
-		stopped:  make(chan struct{}),
 	}
+	s.running, s.stop = context.WithCancel(context.Background())
 	s.SetTemplates(cfg.Templates)
 	return s
 }
@@ -96,22 +98,13 @@ func (s *Service) SetTemplates(rules []command.TemplateRule) { s.templates.Set(r
 func (s *Service) Stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.stopping() {
-		close(s.stopped)
-	}
+	s.stop()
 }
 
 // Wait blocks until no runner uses the backend. Call it after Stop.
 func (s *Service) Wait() { s.runs.Wait() }
 
-func (s *Service) stopping() bool {
-	select {
-	case <-s.stopped:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Service) stopping() bool { return s.running.Err() != nil }
 
 // beginRun adds one to s.runs, unless the service is stopping.
 func (s *Service) beginRun() bool {
