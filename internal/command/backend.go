@@ -1,15 +1,15 @@
 package command
 
-import (
-	"slices"
+// The parts of the syntax that several commands share.
+const (
+	bucketUsage   = " [RATE n ms [BURST b]] [BUDGET n ms [BURST b]]"
+	settingsUsage = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms] [GROUPLIMIT n] [MAXWAITERS n]" + bucketUsage +
+		" [GROUPRATE n ms [BURST b]] [GROUPBUDGET n ms [BURST b]]"
+	revisionUsage = " [IFREVISION n]"
 )
 
 // BackendSpecs returns the commands that the backend executes, and SEM.POLL, which fetches their results.
 func BackendSpecs() []*Spec {
-	return slices.Concat(permitCommands(), managementCommands(), groupCommands())
-}
-
-func permitCommands() []*Spec {
 	return []*Spec{
 		{Name: "sem.acquire", Flags: Write | Blocking, parse: parseAcquire,
 			Usage: "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [ASYNC tag] [CAPACITY n] [LABEL text] [FRESH]" +
@@ -35,24 +35,12 @@ func permitCommands() []*Spec {
 		{Name: "sem.check", Usage: "key holder token", Flags: Readonly | Fast, parse: parseCheck,
 			Summary: "Checks whether the grant with this fencing token is still held.",
 			Reply:   "1 or 0."},
-	}
-}
 
-// bucketUsage is the syntax of the token buckets, which both a semaphore and a group can have.
-const bucketUsage = " [RATE n ms [BURST b]] [BUDGET n ms [BURST b]]"
-
-// revisionUsage is the option with which a change names the revision that it expects.
-const revisionUsage = " [IFREVISION n]"
-
-func managementCommands() []*Spec {
-	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms] [GROUPLIMIT n] [MAXWAITERS n]" + bucketUsage +
-		" [GROUPRATE n ms [BURST b]] [GROUPBUDGET n ms [BURST b]]"
-	return []*Spec{
-		{Name: "sem.create", Usage: "key capacity" + settings + " [MINTOKEN token] [IFABSENT]", Flags: Write, parse: parseCreate,
+		{Name: "sem.create", Usage: "key capacity" + settingsUsage + " [MINTOKEN token] [IFABSENT]", Flags: Write, parse: parseCreate,
 			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // it raises other semaphores' tokens too
 			Summary:    "Creates a semaphore, or confirms that it exists with these settings.",
 			Reply:      "`OK`, or `CONFLICT` if it exists with other settings."},
-		{Name: "sem.resize", Usage: "key [capacity] [RESET]" + settings + revisionUsage, Flags: Write, parse: parseResize,
+		{Name: "sem.resize", Usage: "key [capacity] [RESET]" + settingsUsage + revisionUsage, Flags: Write, parse: parseResize,
 			Summary: "Changes the capacity or the settings of a semaphore. RESET gives the capacity back to its template, or else to the clients.",
 			Reply:   "`[capacity, in_use, available]`"},
 		{Name: "sem.pause", Usage: "key ms [GROUP group]" + revisionUsage, Flags: Write | Fast, parse: parsePause,
@@ -78,11 +66,7 @@ func managementCommands() []*Spec {
 		{Name: "sem.scan", Usage: "cursor [MATCH pattern] [COUNT n]", Flags: Readonly, parse: parseScan,
 			Summary: "Lists the semaphores.",
 			Reply:   "`[cursor, [key, ...]]`"},
-	}
-}
 
-func groupCommands() []*Spec {
-	return []*Spec{
 		{Name: "sem.group", Usage: "key group [LIMIT n] [WEIGHT n]" + bucketUsage + " [RESET]" + revisionUsage + " [CHAINED]", Flags: Write | Admin, parse: parseGroup,
 			Summary: "Sets the limit, weight, rate or budget of a group. With LIMIT 0, the group gets no new permits. RESET returns the group to the semaphore's defaults, before the other options apply.",
 			Reply:   "`OK`"},

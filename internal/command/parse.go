@@ -331,62 +331,54 @@ func parseReconcile(p *Parser) semaphore.Request {
 func parseInfo(p *Parser) semaphore.Request { return semaphore.Inspect{Key: p.key()} }
 
 func parseHolders(p *Parser) semaphore.Request {
-	r := semaphore.Holders{Key: p.key()}
-	r.Cursor, r.Count = parsePage(p)
-	r.WithSlots = p.call.Details
-	r.Holder = p.call.Holder
-	return r
+	key := p.key()
+	page := parsePage(p)
+	return semaphore.Holders{Key: key, Cursor: page.cursor, Count: page.count, Holder: p.call.Holder, WithSlots: p.call.Details}
 }
 
 func parseWaiters(p *Parser) semaphore.Request {
-	r := semaphore.Waiters{Key: p.key()}
-	r.Cursor, r.Count = parsePage(p)
-	return r
+	key := p.key()
+	page := parsePage(p)
+	return semaphore.Waiters{Key: key, Cursor: page.cursor, Count: page.count}
 }
 
 func parseGroups(p *Parser) semaphore.Request {
-	r := semaphore.Groups{Key: p.key(), Count: semaphore.DefaultCount}
-	for p.nextOption() {
-		switch p.option {
-		case "CURSOR":
-			r.Cursor = p.cursor("CURSOR")
-		case "COUNT":
-			r.Count = parseCount(p)
-		case "MATCH":
-			p.call.Match = glob.Compile(p.text("MATCH"))
-		case "GROUP":
-			r.Group = p.text("GROUP")
-			r.HasGroup = true
-		}
-	}
-	if !r.HasGroup {
-		p.call.Rows = r.Count
-		return r
+	key := p.key()
+	page := parsePage(p)
+	if !p.has("GROUP") {
+		return semaphore.Groups{Key: key, Cursor: page.cursor, Count: page.count}
 	}
 
-	// One row does not count as a listing, so a pipeline of lookups is one batch.
-	if r.Cursor != 0 {
+	if page.cursor != 0 {
 		p.failf("GROUP has only one page; leave out CURSOR")
 	}
-	r.Count = 1
-	return r
+	p.call.Rows = 0 // one row does not count as a listing, so a pipeline of lookups is one batch
+	return semaphore.Groups{Key: key, Count: 1, Group: page.group, HasGroup: true}
 }
 
 func parseScan(p *Parser) semaphore.Request {
-	r := semaphore.Scan{Cursor: p.cursor("cursor")}
-	_, r.Count = parsePage(p)
-	return r
+	return semaphore.Scan{Cursor: p.cursor("cursor"), Count: parsePage(p).count}
+}
+
+// pageOptions are the options of a listing that only its request needs.
+type pageOptions struct {
+	cursor uint64
+	count  int
+	group  string
 }
 
 // parsePage reads the options of a listing.
-func parsePage(p *Parser) (cursor uint64, count int) {
-	count = semaphore.DefaultCount
+func parsePage(p *Parser) pageOptions {
+	page := pageOptions{count: semaphore.DefaultCount}
 	for p.nextOption() {
 		switch p.option {
 		case "CURSOR":
-			cursor = p.cursor("CURSOR")
+			page.cursor = p.cursor("CURSOR")
 		case "COUNT":
-			count = parseCount(p)
+			// As in Redis's SCAN, it is a hint, so a large one is lowered rather than rejected.
+			page.count = int(min(p.integer("COUNT", 1, 1<<62), semaphore.MaxCount))
+		case "GROUP":
+			page.group = p.text("GROUP")
 		case "MATCH":
 			p.call.Match = glob.Compile(p.text("MATCH"))
 		case "HOLDER":
@@ -395,9 +387,6 @@ func parsePage(p *Parser) (cursor uint64, count int) {
 			p.call.Details = true
 		}
 	}
-	p.call.Rows = count
-	return cursor, count
+	p.call.Rows = page.count
+	return page
 }
-
-// parseCount reads the value of COUNT. As in Redis's SCAN, it is a hint, so a large one is lowered rather than rejected.
-func parseCount(p *Parser) int { return int(min(p.integer("COUNT", 1, 1<<62), semaphore.MaxCount)) }

@@ -84,18 +84,6 @@ type Templates struct {
 	index atomic.Pointer[templateIndex]
 }
 
-// Set replaces the rules for the requests that are parsed from now on. They must pass [Bounds.CheckTemplates].
-func (t *Templates) Set(rules []TemplateRule) { t.index.Store(newTemplateIndex(rules)) }
-
-// find returns the template for a key, or nil.
-func (t *Templates) find(key string) *semaphore.Template {
-	index := t.index.Load()
-	if index == nil {
-		return nil
-	}
-	return index.find(key)
-}
-
 // templateIndex is a compiled list of rules. Every acquire searches it, so find tries a pattern only if the key
 // starts with its literal prefix. It is immutable.
 type templateIndex struct {
@@ -109,7 +97,8 @@ type compiledRule struct {
 	template *semaphore.Template
 }
 
-func newTemplateIndex(rules []TemplateRule) *templateIndex {
+// Set replaces the rules for the requests that are parsed from now on. They must pass [Bounds.CheckTemplates].
+func (t *Templates) Set(rules []TemplateRule) {
 	index := &templateIndex{byPrefix: map[string][]compiledRule{}}
 	for i, rule := range rules {
 		prefix := glob.Prefix(rule.Pattern)
@@ -119,11 +108,16 @@ func newTemplateIndex(rules []TemplateRule) *templateIndex {
 	}
 	slices.Sort(index.lengths)
 	index.lengths = slices.Compact(index.lengths)
-	return index
+	t.index.Store(index)
 }
 
 // find returns the template of the first rule that matches key, or nil.
-func (index *templateIndex) find(key string) *semaphore.Template {
+func (t *Templates) find(key string) *semaphore.Template {
+	index := t.index.Load()
+	if index == nil {
+		return nil
+	}
+
 	first := compiledRule{position: math.MaxInt}
 	for _, length := range index.lengths {
 		if length > len(key) {

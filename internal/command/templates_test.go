@@ -68,7 +68,8 @@ func TestFirstMatchingTemplateApplies(t *testing.T) {
 		for _, i := range random.Perm(len(patterns))[:random.IntN(len(patterns))] {
 			rules = append(rules, capacityRule(patterns[i], int64(i)))
 		}
-		index := newTemplateIndex(rules)
+		var templates Templates
+		templates.Set(rules)
 
 		for _, key := range keys {
 			var want *semaphore.Template
@@ -76,7 +77,7 @@ func TestFirstMatchingTemplateApplies(t *testing.T) {
 			if i := slices.IndexFunc(rules, matches); i >= 0 {
 				want = rules[i].Template
 			}
-			if got := index.find(key); got != want {
+			if got := templates.find(key); got != want {
 				t.Fatalf("key %q, rules %v: got %v, want %v", key, rules, got, want)
 			}
 		}
