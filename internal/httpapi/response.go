@@ -23,7 +23,21 @@ type response struct {
 
 func okResponse(body any) response { return jsonResponse(http.StatusOK, body) }
 
-func emptyResponse() response { return response{status: http.StatusNoContent} }
+// replyResponse encodes the error of a reply, or else the body that convert makes of its value.
+func replyResponse[Value, Body any](reply semaphore.Reply, convert func(Value) Body) response {
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	return okResponse(convert(reply.Value.(Value)))
+}
+
+// emptyResponse is like replyResponse, for a reply without a value.
+func emptyResponse(reply semaphore.Reply) response {
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	return response{status: http.StatusNoContent}
+}
 
 // errorResponse encodes an error. An error that is not a *semaphore.Error comes from a bug. It is reported as
 // UNCERTAIN, because the request may have been applied.

@@ -81,10 +81,7 @@ func release(r *request) response {
 		field{"cost", "COST", integer},
 		field{"force", "FORCE", boolean},
 	)
-	if reply.Err != nil {
-		return errorResponse(reply.Err)
-	}
-	return okResponse(wire.Release{Released: new(isTrue(reply))})
+	return replyResponse(reply, func(n semaphore.Number) wire.Release { return wire.Release{Released: new(n == 1)} })
 }
 
 func cancelWait(r *request) response {
@@ -92,10 +89,7 @@ func cancelWait(r *request) response {
 		field{"holder", positional, text},
 		field{"owner", "OWNER", text},
 	)
-	if reply.Err != nil {
-		return errorResponse(reply.Err)
-	}
-	return okResponse(wire.Cancellation{Canceled: isTrue(reply)})
+	return replyResponse(reply, func(n semaphore.Number) wire.Cancellation { return wire.Cancellation{Canceled: n == 1} })
 }
 
 // settingFields returns the fields that create and resize share. They differ in the kind of the capacity.
@@ -137,19 +131,13 @@ func create(r *request) response {
 		field{"if_absent", "IFABSENT", boolean},
 	)
 	reply := r.doWithBody("SEM.CREATE", fields...)
-	if reply.Err != nil {
-		return errorResponse(reply.Err)
-	}
-	return emptyResponse()
+	return emptyResponse(reply)
 }
 
 func resize(r *request) response {
 	fields := append(settingFields(optionalInteger), field{"reset", "RESET", boolean}, field{"if_revision", "IFREVISION", integer})
 	reply := r.doWithBody("SEM.RESIZE", fields...)
-	if reply.Err != nil {
-		return errorResponse(reply.Err)
-	}
-	return okResponse(wire.Usage(reply.Value.(semaphore.Usage)))
+	return replyResponse(reply, func(u semaphore.Usage) wire.Usage { return wire.Usage(u) })
 }
 
 func pause(r *request) response {
@@ -158,11 +146,7 @@ func pause(r *request) response {
 		field{"group", "GROUP", text},
 		field{"if_revision", "IFREVISION", integer},
 	)
-	if reply.Err != nil {
-		return errorResponse(reply.Err)
-	}
-	remaining := reply.Value.(semaphore.Number)
-	return okResponse(wire.Pause{PausedMS: int64(remaining)})
+	return replyResponse(reply, func(ms semaphore.Number) wire.Pause { return wire.Pause{PausedMS: int64(ms)} })
 }
 
 func setGroup(r *request) response {
@@ -174,10 +158,7 @@ func setGroup(r *request) response {
 		{"if_revision", "IFREVISION", integer},
 	}
 	reply := r.doWithBody("SEM.GROUP", append(fields, bucketFields()...)...)
-	if reply.Err != nil {
-		return errorResponse(reply.Err)
-	}
-	return emptyResponse()
+	return emptyResponse(reply)
 }
 
 func deleteSemaphore(r *request) response {
@@ -191,11 +172,5 @@ func deleteSemaphore(r *request) response {
 	}
 
 	reply := r.do("SEM.DELETE", args...)
-	if reply.Err != nil {
-		return errorResponse(reply.Err)
-	}
-	return okResponse(wire.Deletion{Deleted: isTrue(reply)})
+	return replyResponse(reply, func(n semaphore.Number) wire.Deletion { return wire.Deletion{Deleted: n == 1} })
 }
-
-// isTrue converts a reply that is 1 or 0.
-func isTrue(reply semaphore.Reply) bool { return reply.Value == semaphore.Number(1) }
