@@ -110,11 +110,7 @@ func (e *Exporter) ReadBackend(ctx context.Context, backend Reader, sampling *Sa
 			read.snapshot = e.read(backend)
 			e.nextRead.Store(newSharedRead())
 			close(read.done)
-
-			select {
-			case <-ctx.Done():
-			case <-time.After(readPause):
-			}
+			wakeup.Sleep(ctx, readPause, nil)
 		}
 	}
 }

@@ -79,10 +79,6 @@ type Group struct {
 
 // NewGroup converts a backend's row.
 func NewGroup(row semaphore.GroupRow) Group {
-	ownLimit := int64(None)
-	if row.OwnLimit.Set {
-		ownLimit = row.OwnLimit.Value
-	}
 	return Group{
 		Group:           row.Group,
 		InUse:           row.InUse,
@@ -94,7 +90,7 @@ func NewGroup(row semaphore.GroupRow) Group {
 		NextStartMS:     DelayMillis(row.NextStart),
 		Buckets:         NewBuckets(row.Rate, row.Budget),
 		BudgetAvailable: row.BudgetAvailable,
-		OwnLimit:        ownLimit,
+		OwnLimit:        optional(row.OwnLimit),
 		OwnRate:         setting(row.OwnRate.Amount),
 		OwnBudget:       setting(row.OwnBudget.Amount),
 	}
