@@ -49,6 +49,7 @@ linters:
             - github.com/semserver/semserver/fsm
             - github.com/semserver/semserver/internal/backupfile
             - github.com/semserver/semserver/internal/glob
+            - github.com/semserver/semserver/internal/heap
             - github.com/semserver/semserver/semaphore
             - github.com/tidwall/btree
             - github.com/tinylib/msgp
@@ -106,6 +107,7 @@ linters:
           allow:
             - $gostd
             - github.com/semserver/semserver/client
+            - github.com/semserver/semserver/internal/heap
             - github.com/semserver/semserver/internal/resp
             - github.com/semserver/semserver/internal/secretfile
             - github.com/semserver/semserver/internal/wakeup

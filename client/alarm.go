@@ -26,11 +26,11 @@ type alarmClock struct {
 type alarm struct {
 	at    time.Duration
 	ring  func()
-	index int // in alarmClock.alarms
+	index int32 // in alarmClock.alarms
 }
 
 func (a *alarm) Before(other *alarm) bool { return a.at < other.at }
-func (a *alarm) HeapIndex() *int          { return &a.index }
+func (a *alarm) HeapIndex() *int32        { return &a.index }
 
 func newAlarmClock(now func() time.Duration) *alarmClock {
 	return &alarmClock{now: now, interval: Forever}

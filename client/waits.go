@@ -39,9 +39,9 @@ type wait struct {
 	unresolved int           // attempts whose result we never saw; the server may have queued or granted them
 	superseded int           // SUPERSEDED replies that settle has attributed to unresolved attempts
 
-	queued    bool // the server has replied WAITING to an attempt
-	heapIndex int  // in waits.unsent
-	withdrawn bool // the caller has given up, so the wait is not resent
+	queued    bool  // the server has replied WAITING to an attempt
+	heapIndex int32 // in waits.unsent
+	withdrawn bool  // the caller has given up, so the wait is not resent
 }
 
 func newWait(r *request, now time.Duration) *wait {
@@ -53,7 +53,7 @@ func newWait(r *request, now time.Duration) *wait {
 }
 
 func (w *wait) Before(other *wait) bool { return w.order < other.order }
-func (w *wait) HeapIndex() *int         { return &w.heapIndex }
+func (w *wait) HeapIndex() *int32       { return &w.heapIndex }
 
 // outlasts reports whether the wait goes on after err, although the retry timeout has passed.
 func (w *wait) outlasts(err error, now time.Duration) bool {

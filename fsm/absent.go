@@ -22,8 +22,8 @@ type absentee struct {
 }
 
 func (a *absentee) holder() string              { return a.holderID }
-func (a *absentee) before(other *absentee) bool { return a.order < other.order }
-func (a *absentee) heapIndex() *int32           { return &a.index }
+func (a *absentee) Before(other *absentee) bool { return a.order < other.order }
+func (a *absentee) HeapIndex() *int32           { return &a.index }
 
 // canReturn reports whether a new Acquire of the holder gets the position that was kept for it. The request must be
 // willing to wait, must name the same group, and must not tie with a current waiter.

@@ -70,14 +70,14 @@ func (g *grant) deadline() Time {
 	return g.end
 }
 
-func (g *grant) before(other *grant) bool {
+func (g *grant) Before(other *grant) bool {
 	if g.deadline() != other.deadline() {
 		return g.deadline() < other.deadline()
 	}
 	return g.token < other.token
 }
 
-func (g *grant) heapIndex() *int32 { return &g.index }
+func (g *grant) HeapIndex() *int32 { return &g.index }
 
 func (g *grant) permits() int64 { return width(g.slots()) }
 

@@ -31,7 +31,7 @@ func (g *group) effectiveWeight() int64 { return max(1, g.weight.Value) }
 // share is what the scheduler tries to keep equal between groups: the permits held per unit of weight.
 func (g *group) share() int64 { return g.held / g.effectiveWeight() }
 
-func (g *group) heapIndex() *int32 { return &g.index }
+func (g *group) HeapIndex() *int32 { return &g.index }
 
 // inRound reports whether the group takes part in the round robin. A group with only absentees keeps its turn,
 // because they may return.

@@ -1,6 +1,10 @@
 package fsm
 
-import "hash/maphash"
+import (
+	"hash/maphash"
+
+	"github.com/semserver/semserver/internal/heap"
+)
 
 // maxLinear is the size up to which a holderSet is searched element by element. Most semaphores have few holders. With
 // ten holders, a map would raise the memory per holder by about a fifth (TestHolderTakesLittleMemory).
@@ -8,14 +12,14 @@ const maxLinear = 16
 
 // member is an element of a holderSet.
 type member[T any] interface {
-	heapItem[T]
+	heap.Item[T]
 	holder() string
 }
 
 // holderSet holds the grants, the waiters or the absentees of a semaphore, at most one per holder. It finds a member by
 // its holder, and keeps the member with the earliest deadline first.
 type holderSet[T member[T]] struct {
-	heap heap[T]
+	heap heap.Heap[T]
 	// Invariant: byHolder has all members, or is nil while there are at most maxLinear.
 	byHolder *holderIndex[T]
 }
@@ -40,7 +44,7 @@ func (set *holderSet[T]) find(holder string) T {
 }
 
 func (set *holderSet[T]) add(x T) {
-	set.heap.push(x)
+	set.heap.Push(x)
 	if set.byHolder != nil {
 		set.byHolder.add(x)
 		return
@@ -54,7 +58,7 @@ func (set *holderSet[T]) add(x T) {
 }
 
 func (set *holderSet[T]) remove(x T) {
-	set.heap.remove(x)
+	set.heap.Remove(x)
 	if set.byHolder != nil {
 		set.byHolder.remove(x)
 	}
@@ -68,7 +72,7 @@ func (set *holderSet[T]) remove(x T) {
 
 // replace replaces x by its copy.
 func (set *holderSet[T]) replace(x, copied T) {
-	set.heap.set(int(*x.heapIndex()), copied)
+	set.heap.Replace(x, copied)
 	if set.byHolder != nil {
 		set.byHolder.remove(x)
 		set.byHolder.add(copied)

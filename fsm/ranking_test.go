@@ -13,7 +13,7 @@ func pacedRanking() *ranking { return &ranking{storedRanking: storedRanking{budg
 
 // join adds a waiting group to r.
 func join(r *ranking, name string, weight, held int64) *group {
-	g := &group{held: held, index: notInHeap}
+	g := &group{held: held}
 	g.name = name
 	g.weight = semaphore.SomeInt(weight)
 	g.turn = uint64(name[0])

@@ -95,14 +95,14 @@ type semState struct {
 	expiring bool
 }
 
-func (sem *semState) before(other *semState) bool {
+func (sem *semState) Before(other *semState) bool {
 	if sem.next != other.next {
 		return sem.next < other.next
 	}
 	return sem.rec.id < other.rec.id
 }
 
-func (sem *semState) heapIndex() *int32 { return &sem.index }
+func (sem *semState) HeapIndex() *int32 { return &sem.index }
 
 func (sem *semState) unused() bool { return sem.grants.len() == 0 && sem.waiters == nil }
 

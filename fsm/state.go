@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/semserver/semserver/internal/heap"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -27,7 +28,7 @@ type State struct {
 	byName shrinkingMap[string, *semState]
 	// due orders the semaphores by their next deadline. See schedule.
 	// Invariant: it has exactly the semaphores that have a deadline.
-	due heap[*semState]
+	due heap.Heap[*semState]
 	// Invariant: queues has exactly the semaphores with waiters, by ID.
 	queues btree.Map[uint64, *semState]
 
@@ -124,7 +125,7 @@ func (s *State) add(name string, capacity int64, settings semaphore.Settings) *s
 // insert adds a semaphore that has no settings, grants or waiters yet.
 func (s *State) insert(stored storedSemaphore) *semState {
 	rec := &record{storedSemaphore: stored, epoch: s.epoch}
-	sem := &semState{rec: rec, next: never, index: notInHeap}
+	sem := &semState{rec: rec, next: never}
 	s.byName.set(rec.name, sem)
 	s.records.Set(rec.id, rec)
 	s.stats.Semaphores++
@@ -134,9 +135,7 @@ func (s *State) insert(stored storedSemaphore) *semState {
 
 // remove deletes a semaphore with its grants and waiters, in constant time. The caller must notify the waiters.
 func (s *State) remove(sem *semState) {
-	if sem.index != notInHeap {
-		s.due.remove(sem)
-	}
+	s.due.Remove(sem)
 	if sem.waiters != nil {
 		s.queues.Delete(sem.rec.id)
 		s.stats.Waiters -= int64(sem.waiters.len())
@@ -175,10 +174,10 @@ func (s *State) schedule(sem *semState) {
 	switch {
 	case sem.next == previous:
 	case sem.next == never:
-		s.due.remove(sem)
+		s.due.Remove(sem)
 	case previous == never:
-		s.due.push(sem)
+		s.due.Push(sem)
 	default:
-		s.due.fix(sem)
+		s.due.Fix(sem)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/semserver/semserver/internal/heap"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -40,51 +41,51 @@ func (w *waiter) deadline() Time {
 	return w.end
 }
 
-// before orders waiters by deadline, not by their place in the queue.
-func (w *waiter) before(other *waiter) bool {
+// Before orders waiters by deadline, not by their place in the queue.
+func (w *waiter) Before(other *waiter) bool {
 	if w.deadline() != other.deadline() {
 		return w.deadline() < other.deadline()
 	}
 	return w.sortKey < other.sortKey
 }
 
-func (w *waiter) heapIndex() *int32 { return &w.index }
+func (w *waiter) HeapIndex() *int32 { return &w.index }
 
 // agedWaiter orders waiters by the time at which they were queued.
 type agedWaiter struct{ waiter *waiter }
 
-func (a agedWaiter) before(other agedWaiter) bool {
+func (a agedWaiter) Before(other agedWaiter) bool {
 	if a.waiter.enqueued != other.waiter.enqueued {
 		return a.waiter.enqueued < other.waiter.enqueued
 	}
 	return a.waiter.arrival < other.waiter.arrival
 }
 
-func (a agedWaiter) heapIndex() *int32 { return &a.waiter.ageIndex }
+func (a agedWaiter) HeapIndex() *int32 { return &a.waiter.ageIndex }
 
 // waiters indexes the waiters of a semaphore by holder, by deadline and by age. The order of the queue is in record.queue.
 type waiters struct {
 	holderSet[*waiter]
 	// byAge finds the oldest waiter, which priorities can put anywhere in the queue.
 	// Invariant: it has the members of holderSet.
-	byAge        heap[agedWaiter]
+	byAge        heap.Heap[agedWaiter]
 	disconnected int // how many of the waiters are disconnected
 }
 
 func (ws *waiters) add(w *waiter) {
 	ws.holderSet.add(w)
-	ws.byAge.push(agedWaiter{w})
+	ws.byAge.Push(agedWaiter{w})
 }
 
 func (ws *waiters) remove(w *waiter) {
 	ws.holderSet.remove(w)
-	ws.byAge.remove(agedWaiter{w})
+	ws.byAge.Remove(agedWaiter{w})
 }
 
 // replace replaces w by its copy.
 func (ws *waiters) replace(w, copied *waiter) {
 	ws.holderSet.replace(w, copied)
-	ws.byAge.set(int(w.ageIndex), agedWaiter{copied})
+	ws.byAge.Replace(agedWaiter{w}, agedWaiter{copied})
 }
 
 // oldest returns the waiter that has waited longest. There must be one.

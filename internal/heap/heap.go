@@ -9,10 +9,11 @@ type Item[T any] interface {
 	// Before reports whether the item is popped before other.
 	Before(other T) bool
 	// HeapIndex returns a field that belongs to the heap. It is stale while the item is in none.
-	HeapIndex() *int
+	HeapIndex() *int32
 }
 
-// Heap is a binary heap with its first item at index 0. The zero value is empty.
+// Heap is a binary heap with its first item at index 0. The zero value is empty. Only if the order is total is the
+// first item independent of the order of insertion.
 //
 // Invariant: *h[i].HeapIndex() == i.
 type Heap[T Item[T]] []T
@@ -32,7 +33,7 @@ func (h *Heap[T]) Pop() T {
 
 // Remove removes x, and reports whether it was in the heap.
 func (h *Heap[T]) Remove(x T) bool {
-	at := *x.HeapIndex()
+	at := int(*x.HeapIndex())
 	last := len(*h) - 1
 	if at > last || (*h)[at] != x {
 		return false
@@ -43,11 +44,19 @@ func (h *Heap[T]) Remove(x T) bool {
 	if at < last {
 		h.place(moved, at)
 	}
+
+	// Release memory after the heap has shrunk.
+	if size := cap(*h); size > 16 && len(*h) < size/4 {
+		*h = append(make(Heap[T], 0, size/2), *h...)
+	}
 	return true
 }
 
 // Fix restores the order after a change of x, which must be in the heap.
-func (h Heap[T]) Fix(x T) { h.place(x, *x.HeapIndex()) }
+func (h Heap[T]) Fix(x T) { h.place(x, int(*x.HeapIndex())) }
+
+// Replace puts a copy in the place of x, which must be in the heap. The copy must have the same place in the order.
+func (h Heap[T]) Replace(x, copied T) { h.set(int(*x.HeapIndex()), copied) }
 
 // place moves a vacancy up or down until x belongs there, and fills it with x.
 func (h Heap[T]) place(x T, vacancy int) {
@@ -75,5 +84,5 @@ func (h Heap[T]) place(x T, vacancy int) {
 
 func (h Heap[T]) set(at int, x T) {
 	h[at] = x
-	*x.HeapIndex() = at
+	*x.HeapIndex() = int32(at)
 }

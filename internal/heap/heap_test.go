@@ -5,10 +5,13 @@ import (
 	"testing"
 )
 
-type item struct{ key, index int }
+type item struct {
+	key   int
+	index int32
+}
 
 func (i *item) Before(other *item) bool { return i.key < other.key }
-func (i *item) HeapIndex() *int         { return &i.index }
+func (i *item) HeapIndex() *int32       { return &i.index }
 
 func TestHeapAgreesWithASet(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
@@ -44,7 +47,7 @@ func TestHeapAgreesWithASet(t *testing.T) {
 			t.Fatalf("step %d: got %d items, want %d", step, len(h), len(set))
 		}
 		for i, x := range h {
-			if !set[x] || x.index != i || x.Before(h[(i-1)/2]) {
+			if !set[x] || int(x.index) != i || x.Before(h[(i-1)/2]) {
 				t.Fatalf("step %d: %+v does not belong at index %d", step, *x, i)
 			}
 		}

@@ -23,7 +23,7 @@ type userSlots struct {
 // clientSlots holds the evictable connections of one client.
 type clientSlots struct {
 	slots list.List // of *Slot, least recently used first
-	index int       // in userSlots.clients
+	index int32     // in userSlots.clients
 }
 
 func newRanking() ranking {
@@ -104,4 +104,4 @@ func (c *clientSlots) Before(other *clientSlots) bool {
 
 func (c *clientSlots) oldest() *Slot { return c.slots.Front().Value.(*Slot) }
 
-func (c *clientSlots) HeapIndex() *int { return &c.index }
+func (c *clientSlots) HeapIndex() *int32 { return &c.index }

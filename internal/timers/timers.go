@@ -25,14 +25,14 @@ type Timer struct {
 	queue *Queue
 	when  time.Time
 	f     func()
-	index int // in queue.pending
+	index int32 // in queue.pending
 }
 
 // Before implements [heap.Item].
 func (t *Timer) Before(other *Timer) bool { return t.when.Before(other.when) }
 
 // HeapIndex implements [heap.Item].
-func (t *Timer) HeapIndex() *int { return &t.index }
+func (t *Timer) HeapIndex() *int32 { return &t.index }
 
 // AfterFunc calls f after d has passed. f must not block for long, because it delays the other timers.
 func (q *Queue) AfterFunc(d time.Duration, f func()) *Timer {
