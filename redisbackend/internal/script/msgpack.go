@@ -37,12 +37,12 @@ func settingFields(s *semaphore.Settings) fields {
 		{"quarantine_ms", &s.Quarantine},
 		{"idle_ms", &s.Idle},
 		{"max_waiters", &s.MaxWaiters},
-		{"rate", partOf(&s.Rate, &s.Rate.Amount)},
-		{"rate_period_ms", partOf(&s.Rate, &s.Rate.Period)},
-		{"rate_burst", partOf(&s.Rate, &s.Rate.Burst)},
-		{"budget", partOf(&s.Budget, &s.Budget.Amount)},
-		{"budget_period_ms", partOf(&s.Budget, &s.Budget.Period)},
-		{"budget_burst", partOf(&s.Budget, &s.Budget.Burst)},
+		{"rate", ratePart{&s.Rate, &s.Rate.Amount}},
+		{"rate_period_ms", ratePart{&s.Rate, &s.Rate.Period}},
+		{"rate_burst", ratePart{&s.Rate, &s.Rate.Burst}},
+		{"budget", ratePart{&s.Budget, &s.Budget.Amount}},
+		{"budget_period_ms", ratePart{&s.Budget, &s.Budget.Period}},
+		{"budget_burst", ratePart{&s.Budget, &s.Budget.Burst}},
 	}
 }
 
@@ -50,10 +50,6 @@ func settingFields(s *semaphore.Settings) fields {
 type ratePart struct {
 	rate   *semaphore.OptionalRate
 	number any // points into rate
-}
-
-func partOf(rate *semaphore.OptionalRate, number any) ratePart {
-	return ratePart{rate: rate, number: number}
 }
 
 // packed is a MessagePack value that Lua sees as a string, or as nil if it is empty.
@@ -145,8 +141,6 @@ func appendDuration(b []byte, d time.Duration) []byte {
 type decoder struct {
 	rest []byte
 	err  error
-
-	skipUnknown bool // a map may have fields that the reader does not ask for
 }
 
 func read[T any](d *decoder, parse func([]byte) (T, []byte, error)) T {
@@ -164,15 +158,7 @@ func (d *decoder) string() string { return read(d, msgp.ReadStringBytes) }
 // name reads a string without copying it.
 func (d *decoder) name() []byte { return read(d, msgp.ReadStringZC) }
 
-// arrayHeader reads the length of an array. It rejects one that exceeds the remaining input.
-func (d *decoder) arrayHeader() int {
-	length := read(d, msgp.ReadArrayHeaderBytes)
-	if int64(length) > int64(len(d.rest)) {
-		d.fail(msgp.ErrShortBytes)
-		return 0
-	}
-	return int(length)
-}
+func (d *decoder) arrayHeader() uint32 { return read(d, msgp.ReadArrayHeaderBytes) }
 
 func (d *decoder) skip() {
 	if d.err == nil {
@@ -228,19 +214,13 @@ func (d *decoder) readMap(targets fields) {
 
 	size := read(d, msgp.ReadMapHeaderBytes)
 	for ; size > 0 && d.err == nil; size-- {
-		d.readField(d.name(), targets)
-	}
-}
-
-func (d *decoder) readField(name []byte, targets fields) {
-	target := targets.lookup(name)
-	switch {
-	case target != nil:
+		name := d.name()
+		target := targets.lookup(name)
+		if target == nil {
+			d.fail(fmt.Errorf("unknown field %q", name))
+			return
+		}
 		d.readValue(target)
-	case d.skipUnknown:
-		d.skip()
-	default:
-		d.fail(fmt.Errorf("unknown field %q", name))
 	}
 }
 
@@ -253,8 +233,6 @@ func (d *decoder) readValue(target any) {
 		*t = d.string()
 	case *int64:
 		*t = d.int()
-	case *float64:
-		*t = d.number()
 	case *uint64:
 		*t = uint64(d.int())
 	case *time.Duration:

@@ -103,19 +103,6 @@ func (op *Op) TextBytes() int {
 	return len(op.Holder())
 }
 
-// token returns the token that the client presented, or 0.
-func (op *Op) token() int64 {
-	switch r := op.Request.(type) {
-	case semaphore.Release:
-		return r.Token
-	case semaphore.Renew:
-		return r.Token
-	case semaphore.Check:
-		return r.Token
-	}
-	return 0
-}
-
 // demand returns how many permits the operation may take. The library skips the search for expired leases if that
 // many are free. An operation on the whole semaphore needs that search, so it demands more than any capacity.
 func (op *Op) demand() int64 {

@@ -34,14 +34,10 @@ func (p Probe) NeedsMaintenance(now time.Time) bool {
 		return true
 	}
 	capacity := p.State.dense(capacityOffset)
-	lastUsedAt := p.State.dense(lastUsedAtOffset)
-
-	var idle time.Duration
-	var queueDueAt, sweepFrom int64
-	p.State.readSparse(fields{{"idle_ms", &idle}, {"queue_due_at", &queueDueAt}, {"sweep_from", &sweepFrom}})
+	sparse := p.State.sparse()
 
 	// The server that started the sweep may have died.
-	if sweepFrom > 0 {
+	if sparse["sweep_from"] > 0 {
 		return true
 	}
 	// Expired holders count as neither free nor live, so they show as a shortfall.
@@ -51,14 +47,15 @@ func (p Probe) NeedsMaintenance(now time.Time) bool {
 	if p.Live > capacity && p.HasRawHolders() {
 		return true
 	}
-	if queueDueAt > 0 && now.UnixMilli() > queueDueAt {
+	if dueAt := int64(sparse["queue_due_at"]); dueAt > 0 && now.UnixMilli() > dueAt {
 		return true
 	}
+	idle := time.Duration(sparse["idle_ms"]) * time.Millisecond
 	if idle == 0 {
 		return false
 	}
 
-	unused := now.Sub(time.UnixMilli(lastUsedAt))
+	unused := now.Sub(time.UnixMilli(p.State.dense(lastUsedAtOffset)))
 	if p.Live == 0 {
 		return unused > idle
 	}

@@ -2,7 +2,6 @@ package script
 
 import (
 	"encoding/binary"
-	"fmt"
 	"math"
 
 	"github.com/tinylib/msgp/msgp"
@@ -48,30 +47,6 @@ func (c Caller) RestoreCommand(name string, call *Call) []any {
 // ReadCommand returns the Redis command for a call with a Read.
 func (c Caller) ReadCommand(name string, call *Call) []any {
 	return c.newSession(name, "_read").Command(call)
-}
-
-// appendStep is appendRequest for the operations of this file.
-func appendStep(b []byte, step any) []byte {
-	switch s := step.(type) {
-	case Read:
-		return appendMap(b, fields{{"op", "read"}})
-	case Begin:
-		return appendMap(b, fields{
-			{"op", "begin"},
-			{"stamp", s.Stamp},
-			{"in_sync", s.IsInSync},
-			{"roll_call", s.InRollCall},
-			{"founded", s.Founded},
-		})
-	case Sighting:
-		return appendMap(b, fields{{"op", "sighting"}})
-	case Merge:
-		return appendMap(b, fields{{"op", "merge"}, {"stamp", s.Stamp}, {"token", s.Token}})
-	case Finish:
-		return appendMap(b, fields{{"op", "finish"}})
-	default:
-		panic(fmt.Sprintf("script: unknown request type %T", step))
-	}
 }
 
 // appendSighting appends a string like SIGHTING in restore.lua.
