@@ -59,28 +59,16 @@ local function check(commands, key)
   return nil
 end
 
--- register adds a function that checks the commands. Its only argument is a key with the server's prefix.
-local function register(suffix, commands)
-  redis.register_function({
-    function_name = LIBRARY .. suffix,
-    flags = {'no-writes', 'allow-oom'},
-    callback = function(_, arguments)
-      copy_globals()
-      return check(commands, arguments[1])
-    end,
-  })
-end
-
-register('_check_acl', COMMANDS)
-register('_check_transaction', TRANSACTION)
+-- The only argument of these two functions is a key with the server's prefix.
+register('_check_acl', {'no-writes', 'allow-oom'}, function(_, arguments)
+  return check(COMMANDS, arguments[1])
+end)
+register('_check_transaction', {'no-writes', 'allow-oom'}, function(_, arguments)
+  return check(TRANSACTION, arguments[1])
+end)
 
 -- This function answers why a call cannot write to a key in another hash slot than its own, or nil if it can.
-redis.register_function({
-  function_name = LIBRARY .. '_check_cross_slot',
-  flags = {'allow-cross-slot-keys', 'allow-oom'},
-  callback = function(_, arguments)
-    copy_globals()
-    local reply = redis.pcall('INCRBY', arguments[1], '0')
-    return type(reply) == 'table' and reply.err or nil
-  end,
-})
+register('_check_cross_slot', {'allow-cross-slot-keys', 'allow-oom'}, function(_, arguments)
+  local reply = redis.pcall('INCRBY', arguments[1], '0')
+  return type(reply) == 'table' and reply.err or nil
+end)

@@ -583,9 +583,12 @@ func BenchmarkCall(b *testing.B) {
 		b.Run(command, func(b *testing.B) {
 			a, _ := setup(b, 1)
 			if command == "EVALSHA" {
-				_, code, _ := strings.Cut(a.library.Source, "\n")
-				code, _, _ = strings.Cut(code, "redis.register_function")
-				a.session.command[0], a.session.function = command, a.raw("SCRIPT", "LOAD", code+"return handle(KEYS, ARGV) end").(string)
+				const (
+					prologue = "local callbacks = {}\nlocal function keep(f) callbacks[f.function_name] = f.callback end\n"
+					epilogue = "return callbacks[LIBRARY .. '_call'](KEYS, ARGV)"
+				)
+				_, code, _ := strings.Cut(strings.ReplaceAll(a.source(), "redis.register_function", "keep"), "\n")
+				a.session.command[0], a.session.function = command, a.raw("SCRIPT", "LOAD", prologue+code+epilogue).(string)
 			}
 			for b.Loop() {
 				a.want("x@0 1", acquire("x"), release("x"))

@@ -31,15 +31,7 @@
 //
 // Start with execute in main.lua, and then read Acquire.acquire. Each file is a module, and its header describes the
 // keys that it owns and their invariants. keys.lua says which module owns which key. A module uses only those that
-// come before it in this list:
-//
-//	basics      globals, util, keys, call, gate, work, reply, errors, bucket
-//	storage     sem, throttle, permits, capacity, slots, record, holders
-//	grants      grants, leases, issuer, repair, damage
-//	the queue   waiters, servers, queue
-//	lifetime    lifecycle, housekeeping
-//	operations  acquire, holding, waiting, admin, listing, inspect, merge, restore
-//	entry       main, acl
+// come before it in the list in library.go.
 //
 // # Changing the Lua
 //

@@ -9,6 +9,16 @@ end
 local redis = redis
 local cmsgpack, struct, math, string, assert, tonumber, type, unpack
 
-local function copy_globals()
-  redis, cmsgpack, struct, math, string, assert, tonumber, type, unpack = read_globals()
+-- register adds a function to the library. run takes its keys and its arguments, and finds the copies made.
+local function register(suffix, flags, run)
+  redis.register_function({
+    function_name = LIBRARY .. suffix,
+    flags = flags,
+    callback = function(keys, arguments)
+      if not cmsgpack then
+        redis, cmsgpack, struct, math, string, assert, tonumber, type, unpack = read_globals()
+      end
+      return run(keys, arguments)
+    end,
+  })
 end

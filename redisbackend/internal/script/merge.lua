@@ -248,7 +248,7 @@ function Merge.put_back(stated, attempt, stamp, grant)
   if not count(grant) then
     -- Unless the semaphore was created anew, the other grant proves that this one has ended.
     if stated.founded and grant.origin ~= Record.QUARANTINED and grant.expires_at >= Call.now then
-      Reply.add_unrestored(grant)
+      Reply.add('unrestored', Reply.describe_end(grant))
     end
     return true
   end

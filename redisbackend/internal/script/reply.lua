@@ -44,7 +44,7 @@ end
 
 -- add appends a pair. A missing value is sent as false.
 --
--- A few kinds have a second_value; see resultLength in reply.go. A table for the two values would cost Redis 8 % more time.
+-- A few kinds have a second_value. A table for the two values would cost Redis 8 % more time.
 function Reply.add(kind, value, second_value)
   list[length + 1] = kind
   list[length + 2] = value or false
@@ -62,7 +62,7 @@ function Reply.add_event(member, ticket, kind, value, second_value)
 end
 
 -- describe_end returns what reply.go decodes as a semaphore.Expiry.
-local function describe_end(grant)
+function Reply.describe_end(grant)
   local ended_at = math.min(Call.now, grant.expires_at)
   return {
     member = grant.member,
@@ -75,7 +75,7 @@ end
 
 -- add_expiry reports, for the server's event log, a grant that has ended without a release. reason is optional.
 function Reply.add_expiry(grant, deleted, reason)
-  local expiry = describe_end(grant)
+  local expiry = Reply.describe_end(grant)
   expiry.deleted = deleted
   expiry.reason = reason
   Reply.add('expired', expiry)
@@ -85,16 +85,6 @@ end
 -- operation must report its change before its result, because the server takes the user from the pending operation.
 function Reply.add_change(change)
   Reply.add('changed', change)
-end
-
--- add_forced_release reports a grant that a release with FORCE has ended.
-function Reply.add_forced_release(grant)
-  Reply.add_change({kind = 'released', grant = describe_end(grant)})
-end
-
--- add_unrestored reports a running grant that a restore could not put back.
-function Reply.add_unrestored(grant)
-  Reply.add('unrestored', describe_end(grant))
 end
 
 -- add_records appends the first count elements of a list in which each member of Keys.grants is followed by its record.
