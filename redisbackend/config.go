@@ -32,8 +32,8 @@ type Config struct {
 	// Missed is called whenever Applied may have missed events of other servers. It must not block.
 	Missed func()
 
-	Logger  *slog.Logger // optional
-	Metrics *Metrics     // optional
+	Logger  *slog.Logger
+	Metrics *Metrics
 }
 
 // Target says where Redis is: one server, the Sentinels of a master, or the nodes of a Redis Cluster.
@@ -58,6 +58,8 @@ func DefaultConfig(target Target) Config {
 		Expired:        func(semaphore.Expiry) {},
 		Applied:        func(time.Time, []semaphore.Expiry, []semaphore.Change) {},
 		Missed:         func() {},
+		Logger:         slog.New(slog.DiscardHandler),
+		Metrics:        NewMetrics(nil),
 	}
 }
 

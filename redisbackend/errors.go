@@ -22,7 +22,7 @@ func rejection(err error) error {
 	if !ok {
 		return nil
 	}
-	if strings.HasPrefix(rejected.Reply, "WRONGTYPE ") || isOutOfMemory(err) {
+	if conn.IsRejected(err, "WRONGTYPE ", "OOM ") {
 		return semaphore.ParseError(rejected.Reply)
 	}
 	return semaphore.Errorf(semaphore.CodeBackend, "Redis rejected the request: %s", rejected.Reply)
@@ -34,17 +34,6 @@ func migrationError(err error) error {
 }
 
 // IsAuthFailure reports whether an error of Open means that a password is wrong or missing.
-func IsAuthFailure(err error) bool {
-	rejected, ok := errors.AsType[*conn.RejectedError](err)
-	if !ok {
-		return false
-	}
-	return strings.HasPrefix(rejected.Reply, "WRONGPASS") || strings.HasPrefix(rejected.Reply, "NOAUTH")
-}
-
-func isOutOfMemory(err error) bool {
-	rejected, ok := errors.AsType[*conn.RejectedError](err)
-	return ok && strings.HasPrefix(rejected.Reply, "OOM ")
-}
+func IsAuthFailure(err error) bool { return conn.IsRejected(err, "WRONGPASS", "NOAUTH") }
 
 func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }

@@ -26,7 +26,6 @@ import (
 // It makes no call by itself.
 func timedOutWorker(waiters int) *worker {
 	cfg := DefaultConfig(conn.Target{})
-	cfg.Metrics = NewMetrics(nil)
 	cfg.Logger = slog.Default()
 	p := unconnectedPool(cfg)
 	w := newWorker(p, "k")

@@ -67,10 +67,11 @@ func Classify(err error) error {
 // IsMigrating reports whether Redis has refused a command because it is moving the command's hash slot.
 func IsMigrating(err error) bool { return errors.Is(Classify(err), ErrMigrating) }
 
-// IsRejected reports whether err is a [RejectedError], or an error that Classify converts to one.
-func IsRejected(err error) bool {
-	_, isRejected := errors.AsType[*RejectedError](Classify(err))
-	return isRejected
+// IsRejected reports whether err is a [RejectedError], or an error that Classify converts to one. If prefixes are given,
+// its Reply must begin with one of them.
+func IsRejected(err error, prefixes ...string) bool {
+	rejected, ok := errors.AsType[*RejectedError](Classify(err))
+	return ok && (len(prefixes) == 0 || hasPrefix(rejected.Reply, prefixes...))
 }
 
 // notSent classifies an error that kept a command from being sent, so the outcome is never unknown.
@@ -79,8 +80,7 @@ func notSent(err error) error {
 		return nil
 	}
 	err = Classify(err)
-	_, rejected := errors.AsType[*RejectedError](err)
-	if rejected || errors.Is(err, ErrUnavailable) {
+	if IsRejected(err) || errors.Is(err, ErrUnavailable) {
 		return err
 	}
 	return unavailable(err.Error())
@@ -92,10 +92,7 @@ func unavailable(reason string) error {
 }
 
 // isMisconfiguration reports whether err will persist until the configuration changes.
-func isMisconfiguration(err error) bool {
-	rejected, ok := errors.AsType[*RejectedError](err)
-	return ok && !hasPrefix(rejected.Reply, "OOM ")
-}
+func isMisconfiguration(err error) bool { return IsRejected(err) && !IsRejected(err, "OOM ") }
 
 // noFunctions is the error for a server that cannot run a function library, for the given reason.
 func noFunctions(reason string) error {

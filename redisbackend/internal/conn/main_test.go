@@ -46,7 +46,10 @@ func options(t testing.TB, url string) Options {
 	t.Helper()
 	target, err := ParseURL(url)
 	must(t, err)
-	return Options{Target: target, Timeout: time.Hour, Library: library, Check: []any{"FCALL", "check", 0}}
+	return Options{
+		Target: target, Timeout: time.Hour, Library: library, Check: []any{"FCALL", "check", 0},
+		Watermarks: slices.Values([]string{}), Logger: slog.New(slog.DiscardHandler),
+	}
 }
 
 // open returns a ready Client.
