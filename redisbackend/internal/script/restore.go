@@ -1,12 +1,5 @@
 package script
 
-import (
-	"encoding/binary"
-	"math"
-
-	"github.com/tinylib/msgp/msgp"
-)
-
 // ReadPage is about how many grants a Read reads.
 const ReadPage = 200
 
@@ -47,14 +40,4 @@ func (c Caller) RestoreCommand(name string, call *Call) []any {
 // ReadCommand returns the Redis command for a call with a Read.
 func (c Caller) ReadCommand(name string, call *Call) []any {
 	return c.newSession(name, "_read").Command(call)
-}
-
-// appendSighting appends a string like SIGHTING in restore.lua.
-func appendSighting(b []byte, s Sighting) []byte {
-	packed := make([]byte, 0, 128)
-	packed = binary.LittleEndian.AppendUint64(packed, math.Float64bits(float64(s.Stamp)))
-	packed = binary.LittleEndian.AppendUint64(packed, math.Float64bits(float64(s.Token)))
-	packed = binary.LittleEndian.AppendUint32(packed, uint32(s.Slot))
-	packed = append(packed, s.Record...)
-	return msgp.AppendStringFromBytes(b, packed)
 }
