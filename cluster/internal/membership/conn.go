@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 
 	"github.com/hashicorp/raft"
@@ -41,7 +42,7 @@ func (m *Manager) Admit(purpose transport.Purpose, peer transport.Peer) error {
 }
 
 // DialRaft connects to the member that Raft knows at address, or to its new address if it has moved. It
-// fails while this node is starting, and if the node that answers has another cluster ID or node ID.
+// fails while this node is starting, and if the node that answers has another cluster ID or node ID, or too old a build.
 func (m *Manager) DialRaft(ctx context.Context, id, address string) (net.Conn, error) {
 	return m.dial(ctx, transport.Raft, id, plainAddress(address))
 }
@@ -56,6 +57,9 @@ func (m *Manager) dial(ctx context.Context, purpose transport.Purpose, id, addre
 		return nil, errStarting
 	}
 	address = m.list.address(id, address)
+	if err := m.checkBuild(ctx, id, address); err != nil {
+		return nil, err
+	}
 	conn, peer, err := m.self.Network.Dial(ctx, address, purpose)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s at %s: %w", id, address, err)
@@ -67,6 +71,25 @@ func (m *Manager) dial(ctx context.Context, purpose transport.Purpose, id, addre
 		return nil, fmt.Errorf("connect to %s of cluster %s at %s: reached node %s of cluster %q", id, cluster, address, peer.Node, peer.Cluster)
 	}
 	return conn, nil
+}
+
+// checkBuild refuses a member that has no entry version in common with this node. So this node never gets its vote, and
+// never sends it an entry or a request at which it would exit.
+func (m *Manager) checkBuild(ctx context.Context, id, address string) error {
+	if m.list.checkVersions(id) == nil {
+		return nil
+	}
+
+	// The member may have been upgraded since the last contact.
+	info, err := m.client.probe(ctx, address)
+	if err != nil {
+		return fmt.Errorf("probe %s at %s: %w", id, address, err)
+	}
+	m.list.recordProbe(probeResult{nodeInfo: info, dialed: address})
+
+	err = m.list.checkVersions(id)
+	m.self.logIfError(slog.LevelError, "cannot work with a member", err)
+	return err
 }
 
 // Observe records the result of a Raft RPC to a member. It logs when the member becomes unreachable and when it

@@ -138,11 +138,7 @@ func (m *Manager) reconcileLoop() {
 func (m *Manager) refreshLoop(file *memberFile) {
 	absent := absences{}
 	for m.running() {
-		starting := !m.list.synced.Load()
 		m.list.refresh(m.ctx)
-		if starting {
-			m.list.checkVersions()
-		}
 		m.health.sweep()
 		absent.check(m.health)
 		err := file.save(m.list)

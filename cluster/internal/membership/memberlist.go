@@ -337,16 +337,14 @@ func (l *memberList) findLeader(ctx context.Context) string {
 	return l.client.leaderAmong(nodes, l.self.cluster())
 }
 
-// checkVersions stops this node if a running member has no entry version in common with it. Only a node that is starting
-// makes this check, so that one wrong binary cannot stop the nodes that serve.
-func (l *memberList) checkVersions() {
-	own := l.self.Versions
-	for _, s := range l.self.servers() {
-		if r := l.get(string(s.ID)); r.reachable() && own.intersect(r.Versions).empty() {
-			l.self.stop(fmt.Errorf("node %s runs %s, with data versions %d to %d, and this build needs %d to %d; stop all nodes, and then start them with the newer build",
-				r.Label, r.Version, r.Versions.Oldest, r.Versions.Newest, own.Oldest, own.Newest))
-		}
+// checkVersions returns an error if a member is known to have no entry version in common with this node.
+func (l *memberList) checkVersions(id string) error {
+	r, own := l.get(id), l.self.Versions
+	if r.ID == "" || !own.intersect(r.Versions).empty() {
+		return nil
 	}
+	return fmt.Errorf("node %s has data versions %d to %d, and this build needs %d to %d; stop all nodes with the older build, and start them with the newer",
+		r.Label, r.Versions.Oldest, r.Versions.Newest, own.Oldest, own.Newest)
 }
 
 // commonVersions returns the entry versions that all known members support, and whether every member

@@ -123,21 +123,31 @@ func TestMemberToleratesWrongJoinAddress(t *testing.T) {
 	})
 }
 
-func TestNodeDoesNotStartBesideMembersWithoutACommonVersion(t *testing.T) {
+func TestNodeRefusesMembersWithoutACommonVersion(t *testing.T) {
 	simulate(t, func(s *sim) {
+		const refusal = "data versions 1 to 1, and this build needs 2 to 2; stop all nodes with the older build"
 		n := s.newCluster(3)
-		n[1].cfg.Versions = VersionRange{2, 2}
-		s.restart(n[1])
-		s.wantError(s.waitStop(n[1]), "data versions 1 to 1, and this build needs 2 to 2; stop all nodes")
-		s.must(n[0].self.stopError())
-		s.must(n[2].self.stopError())
+		s.stop(n...)
+		n[0].cfg.Versions = VersionRange{2, 2}
+		s.start(n[:2]...)
+
+		// Without the third node, only the new one's vote or leadership makes a quorum.
+		for range 30 {
+			time.Sleep(time.Second)
+			if n[0].self.leading() {
+				s.Fatal("the new node has become the leader of an old one")
+			}
+		}
+		s.wantError(n[0].Ready(false), refusal)
+		_, err := n[0].DialForward(s.Context(), n[1].self.id, n[1].self.address)
+		s.wantError(err, refusal)
+		s.waitLog(n[0], refusal)
 
 		// The cached lists still have the old versions.
-		s.stop(n...)
-		for _, node := range n {
-			node.cfg.Versions = VersionRange{2, 2}
-		}
-		s.start(n...)
+		s.stop(n[1])
+		n[1].cfg.Versions = VersionRange{2, 2}
+		n[2].cfg.Versions = VersionRange{2, 2}
+		s.start(n[1:]...)
 		equal(s, "EntryVersion", s.waitCluster(n...).EntryVersion(), 2)
 	})
 }
