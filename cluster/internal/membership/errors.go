@@ -7,12 +7,11 @@ import (
 )
 
 var (
-	errStarting        = errors.New("the node is starting")
-	errNoCluster       = errors.New("this node has not joined a cluster yet")
-	errListening       = errors.New("listening for an existing cluster")
-	errJoinRejected    = errors.New("join rejected")
-	errStandalone      = errors.New("this node has no peers; start it with --peer-listen")
-	errNoCommonVersion = errors.New("the members have no entry version in common: upgrade those that are too old, or remove them if they are gone")
+	errStarting     = errors.New("the node is starting")
+	errNoCluster    = errors.New("this node has not joined a cluster yet")
+	errListening    = errors.New("listening for an existing cluster")
+	errJoinRejected = errors.New("join rejected")
+	errStandalone   = errors.New("this node has no peers; start it with --peer-listen")
 )
 
 // code is an error that callers act on. An RPC response carries the code itself, so errors.Is also matches it on the

@@ -157,10 +157,10 @@ func (c *changer) addOrUpdate(ctx context.Context, j joiner) error {
 		return errRemoved
 	}
 
-	common, _ := c.list.commonVersions()
-	if common.empty() {
-		return errNoCommonVersion
+	if err := c.list.checkAllVersions(); err != nil {
+		return err
 	}
+	common, _ := c.list.commonVersions()
 	if !j.Versions.contains(common.Newest) {
 		return fmt.Errorf("node %s supports entry versions %d to %d, but the cluster uses %d", j.ID, j.Versions.Oldest, j.Versions.Newest, common.Newest)
 	}

@@ -343,8 +343,19 @@ func (l *memberList) checkVersions(id string) error {
 	if r.ID == "" || !own.intersect(r.Versions).empty() {
 		return nil
 	}
-	return fmt.Errorf("node %s has data versions %d to %d, and this build needs %d to %d; stop all nodes with the older build, and start them with the newer",
+	return fmt.Errorf("node %s has data versions %d to %d, and this build needs %d to %d; "+
+		"stop all nodes with the older build, and start them with the newer, or remove those that are gone",
 		r.Label, r.Versions.Oldest, r.Versions.Newest, own.Oldest, own.Newest)
+}
+
+// checkAllVersions returns the first error of checkVersions for any member.
+func (l *memberList) checkAllVersions() error {
+	for _, s := range l.self.servers() {
+		if err := l.checkVersions(string(s.ID)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // commonVersions returns the entry versions that all known members support, and whether every member

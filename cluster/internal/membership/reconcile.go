@@ -104,9 +104,8 @@ func (r *reconciler) lead(ctx context.Context) error {
 		}
 	}
 
-	common, _ := r.list.commonVersions()
-	if common.empty() {
-		r.self.logIfError(slog.LevelError, "incompatible members", errNoCommonVersion)
+	if err := r.list.checkAllVersions(); err != nil {
+		r.self.logIfError(slog.LevelError, "incompatible members", err)
 		return nil
 	}
 	return r.promoteCaughtUp(ctx)

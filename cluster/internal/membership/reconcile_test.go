@@ -159,9 +159,8 @@ func TestLeaderReportsAMissingMemberWithoutACommonVersion(t *testing.T) {
 		n[0].cfg.Versions = VersionRange{2, 2}
 		n[1].cfg.Versions = VersionRange{2, 2}
 		s.start(n[:2]...)
-		s.waitFor("the report", func() bool {
-			return n[0].log.Count("no entry version in common")+n[1].log.Count("no entry version in common") > 0
-		})
+		report := n[2].cfg.Label + " has data versions 1 to 1"
+		s.waitFor("the report", func() bool { return n[0].log.Count(report)+n[1].log.Count(report) > 0 })
 	})
 }
 

@@ -132,10 +132,8 @@ func (m *Manager) Ready(hasLeader bool) error {
 	}
 
 	// No leader takes requests. Tell the operator why, if this node knows.
-	for _, s := range m.self.servers() {
-		if err := m.list.checkVersions(string(s.ID)); err != nil {
-			return err
-		}
+	if err := m.list.checkAllVersions(); err != nil {
+		return err
 	}
 	if err := m.stalledLeader(); err != nil {
 		return err
