@@ -23,7 +23,8 @@ Exits with status 1 if no waiter has the ID HOLDER.`,
 }
 
 func runCancel(ctx context.Context, c *client.Client, out *printer, args []string) error {
-	name, holder := args[0], args[1]
+	name := args[0]
+	holder := args[1]
 	canceled, err := c.Cancel(ctx, name, holder)
 	if err != nil {
 		return err

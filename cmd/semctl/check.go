@@ -27,7 +27,8 @@ func newCheckCommand(a *app) *cobra.Command {
 }
 
 func (opts *checkOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
-	name, holder := args[0], args[1]
+	name := args[0]
+	holder := args[1]
 	held, err := c.Check(ctx, name, holder, opts.token)
 	if err != nil {
 		return err

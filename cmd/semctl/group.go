@@ -49,7 +49,8 @@ NAME" with --group-limit, --group-rate or --group-budget.`,
 }
 
 func (opts *groupOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
-	name, group := args[0], args[1]
+	name := args[0]
+	group := args[1]
 	advice := fmt.Sprintf("to limit all groups, use: semctl resize %s %s", shellQuote(name), opts.flagForAllGroups())
 	if err := rejectGroupPattern(ctx, c, name, group, advice); err != nil {
 		return err

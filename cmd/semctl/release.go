@@ -78,7 +78,8 @@ renewal, and releases nothing if one is renewed.`,
 }
 
 func (opts *releaseOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
-	name, holder := args[0], args[1]
+	name := args[0]
+	holder := args[1]
 	result, err := c.Release(ctx, name, holder, opts.token, client.ReleaseOptions{Force: !opts.own, Cost: opts.cost})
 	if err != nil {
 		return err

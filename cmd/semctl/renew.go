@@ -36,7 +36,8 @@ func newRenewCommand(a *app) *cobra.Command {
 }
 
 func (opts *renewOptions) run(ctx context.Context, c *client.Client, out *printer, args []string) error {
-	name, holder := args[0], args[1]
+	name := args[0]
+	holder := args[1]
 	lease := opts.lease
 	if opts.persist {
 		lease = client.Forever

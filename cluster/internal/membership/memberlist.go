@@ -339,7 +339,8 @@ func (l *memberList) findLeader(ctx context.Context) string {
 
 // checkVersions returns an error if a member is known to have no entry version in common with this node.
 func (l *memberList) checkVersions(id string) error {
-	r, own := l.get(id), l.self.Versions
+	r := l.get(id)
+	own := l.self.Versions
 	if r.ID == "" || !own.intersect(r.Versions).empty() {
 		return nil
 	}
