@@ -241,9 +241,9 @@ func TestRedisModeRebootedSentinelLeadsToNoSecondGrant(t *testing.T) {
 	awaitReplicasInSync(1, elsewhere)
 	elsewhere.Dial().Acquire("k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
 
-	// The server starts first, so that it cannot miss the Sentinel's first seconds.
+	// The server starts first, and waits for no roll call, so that it cannot miss the Sentinel's first seconds.
 	server := testserver.Config{Redis: local.URL()}.New(t)
-	server.Launch("--hold", shortHold)
+	server.Launch("--hold", shortHold, "--redis-no-restore")
 	testutil.Await(t, func() error {
 		_, err := server.Query("INFO")
 		return err
