@@ -114,6 +114,11 @@ func (k *Keeper) newAttempt(t *tally) *attempt {
 		}
 	}
 	t.isLoss = t.isLoss || a.loss.HasLostWrites
+
+	// A roll call cannot wait for askPeers, so lost keys stay marked for the next attempt.
+	if len(a.rollCalls) > 0 {
+		maps.DeleteFunc(a.marked, func(_ string, cause mirror.Cause) bool { return cause == mirror.LostKey })
+	}
 	return a
 }
 
@@ -146,7 +151,7 @@ func (a *attempt) run(ctx context.Context) error {
 // askPeers completes the copies of semaphores that have lost a key. In a roll call, each server restores its own.
 func (a *attempt) askPeers(ctx context.Context, names []string) {
 	lostKeys := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return a.marked[name] != mirror.LostKey })
-	if len(lostKeys) == 0 || len(a.rollCalls) > 0 || a.NoRestore {
+	if len(lostKeys) == 0 || a.NoRestore {
 		return
 	}
 	a.client.AwaitReplies()

@@ -127,6 +127,21 @@ func TestLaterServerKnowsTheEarlierNames(t *testing.T) {
 	}
 }
 
+// A restore in a roll call asks no other server, and the roll call may be that of another master.
+func TestLostKeyWaitsUntilTheRollCallsAreAnswered(t *testing.T) {
+	k := New(Config{})
+	k.mirror.Mark("k")
+	k.unanswered = []rollCall{{}}
+	if a := k.newAttempt(new(tally)); len(a.marked) != 0 {
+		t.Errorf("during a roll call: got %v, want nothing to restore", a.marked)
+	}
+
+	k.unanswered = nil
+	if a := k.newAttempt(new(tally)); a.marked["k"] != mirror.LostKey {
+		t.Errorf("afterwards: got %v, want the lost key", a.marked)
+	}
+}
+
 func TestRosterNoticesMissingMessages(t *testing.T) {
 	var r roster
 	var gaps []bool
