@@ -3,6 +3,7 @@ package faults
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/redismode"
@@ -61,21 +62,58 @@ func TestRedisModeDeletedKeysAreInvisibleToClients(t *testing.T) {
 	redismode.AwaitPermits(t, r, l.Capacity-1, 1)
 }
 
-// The new server cannot read what Redis has lost, and gets it from the other one.
-func TestRedisModeServerWithoutACopyGetsOneFromItsPeer(t *testing.T) {
+// The new server cannot read what Redis has lost, and has not yet heard of the only server that knows it.
+func TestRedisModeNewServerWaitsForThePeerWithTheOnlyCopy(t *testing.T) {
+	t.Parallel()
+	for name, command := range map[string][]any{
+		"lost keys":                         {"PING"},
+		"lost keys and a flush":             {"FLUSHDB"},
+		"lost keys and ended subscriptions": {"CLIENT", "KILL", "TYPE", "pubsub"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := redisd.Run(t)
+			noPeriodicCalls := []string{"--history-interval", "0", "--reconcile-every", "1h"}
+			first := testserver.StartRedisMode(t, r.URL(), noPeriodicCalls...)
+			g := first.Dial().Acquire("k", "CAPACITY", 1, "HOLDER", "a", "PERSIST")
+			first.Pause()
+			r.MustDo(t, "DEL", "sem:k:meta", "sem:k:holders", "sem:k:grants")
+
+			second := testserver.StartRedisMode(t, r.URL(), noPeriodicCalls...)
+			r.MustDo(t, command...)
+			c := second.Dial()
+			acquire := []any{"SEM.ACQUIRE", "k", "CAPACITY", 1}
+			c.MustSend(acquire...)
+			time.Sleep(300 * time.Millisecond) // for the new server to restore alone, if it does not wait
+			first.Resume()
+
+			got := c.MustReceive()
+			if redismode.Unavailable(got) {
+				got = retry(c, acquire...)
+			}
+			if got != nil {
+				t.Errorf("second acquire of the held lock: got %v, want no grant", got)
+			}
+			c.Want(1, "SEM.RELEASE", "k", "a", "TOKEN", g.Token)
+		})
+	}
+}
+
+func TestRedisModeStoppingServerPutsBackALostKey(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
-	noPeriodicCalls := []string{"--history-interval", "0", "--reconcile-every", "1h"}
-	first := testserver.StartRedisMode(t, r.URL(), noPeriodicCalls...)
-	g := first.Dial().Acquire("k", "CAPACITY", 1, "HOLDER", "a", "PERSIST")
+	testserver.StartRedisMode(t, r.URL()).Stop() // the next server starts at once, and so still listens for others
+	s := testserver.StartRedisMode(t, r.URL(), "--hold", "500ms")
+	c := s.Dial()
+	retry(c, "SEM.ACQUIRE", "k", "CAPACITY", 1, "HOLDER", "a", "PERSIST")
 	r.MustDo(t, "DEL", "sem:k:meta", "sem:k:holders", "sem:k:grants")
+	c.MustDo("SEM.INFO", "k") // it finds the loss
+	s.Stop()
 
-	second := testserver.StartRedisMode(t, r.URL(), noPeriodicCalls...)
-	c := second.Dial()
-	if got := retry(c, "SEM.ACQUIRE", "k", "CAPACITY", 1); got != nil {
+	next := testserver.StartRedisMode(t, r.URL())
+	if got := retry(next.Dial(), "SEM.ACQUIRE", "k", "CAPACITY", 1); got != nil {
 		t.Errorf("second acquire of the held lock: got %v, want no grant", got)
 	}
-	c.Want(1, "SEM.RELEASE", "k", "a", "TOKEN", g.Token)
 }
 
 func TestRedisModeLogsHowToDeleteASemaphore(t *testing.T) {

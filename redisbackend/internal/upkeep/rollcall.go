@@ -134,8 +134,8 @@ func (k *Keeper) describeJoin(check *conn.Check, origin origin) script.Join {
 
 // answer sends an answer to roll calls. Unless isDone is set, it asks for more time.
 func (k *Keeper) answer(ctx context.Context, rollCalls []rollCall, isDone bool) error {
-	peers, hearsItself := k.sharer.peers()
-	answer := script.Answer{IsDone: isDone, IsInformed: hearsItself && k.isWhole.Load(), Peers: peers}
+	peers, areAll := k.sharer.peers()
+	answer := script.Answer{IsDone: isDone, IsInformed: areAll && k.isWhole.Load(), Peers: peers}
 
 	for _, r := range rollCalls {
 		err := r.Answer(ctx, func(watermark string, known int64) []any { return k.Caller.Answer(watermark, known, r.ID, answer) })

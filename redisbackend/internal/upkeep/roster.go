@@ -16,6 +16,8 @@ type roster struct {
 
 	// echoUntil is how long the last message from this server itself counts. Without one, it may miss the others too.
 	echoUntil time.Duration
+	// echoSince is when those messages began, or began again.
+	echoSince time.Duration
 }
 
 type peer struct {
@@ -33,7 +35,12 @@ func (r *roster) advance(elapsed time.Duration) (hasGap bool) {
 	return len(r.peers) < known || r.clock > max(r.echoUntil, timing.PeerSilence)
 }
 
-func (r *roster) hearItself() { r.echoUntil = r.clock + timing.PeerSilence }
+func (r *roster) hearItself() {
+	if !r.hearsItself() {
+		r.echoSince = r.clock
+	}
+	r.echoUntil = r.clock + timing.PeerSilence
+}
 
 func (r *roster) hearsItself() bool { return r.clock < r.echoUntil }
 
@@ -55,16 +62,23 @@ func (r *roster) hear(id string, number, answered uint64) (isNew, hasGap bool) {
 	return isNew, hasGap
 }
 
-// isAlone reports whether there is no other server. At first, the others may not have replied yet.
+// isComplete reports whether this server has listened for as long as a live one can be silent. Until then, it may lack
+// the only one that knows of a grant.
+func (r *roster) isComplete() bool {
+	return r.hearsItself() && r.clock-r.echoSince >= timing.PeerSilence
+}
+
+// isAlone reports whether there seems to be no other server. A mistake costs that one a walk.
 func (r *roster) isAlone() bool { return len(r.peers) == 0 && r.clock >= timing.Beat }
 
 func (r *roster) ids() []string { return slices.Collect(maps.Keys(r.peers)) }
 
+// allHaveAnswered reports whether each live server has answered this question, or a later one.
 func (r *roster) allHaveAnswered(question uint64) bool {
 	for _, p := range r.peers {
 		if p.answered < question {
 			return false
 		}
 	}
-	return true
+	return r.isComplete()
 }

@@ -132,19 +132,20 @@ func (s *sharer) greet(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, timing.Reconnect)
 	defer cancel()
 	await(ctx, func() bool {
-		_, hearsItself := s.peers()
-		if !hearsItself {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if !s.roster.hearsItself() {
 			wakeup.Notify(s.sendNow) // the subscription may have come after the last message
 		}
-		return hearsItself
+		return s.roster.hearsItself()
 	})
 }
 
-// peers returns the IDs of the other servers. The list may be incomplete unless the server hears itself.
-func (s *sharer) peers() (ids []string, hearsItself bool) {
+// peers returns the IDs of the other servers, and whether those are all.
+func (s *sharer) peers() (ids []string, areAll bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.roster.ids(), s.roster.hearsItself()
+	return s.roster.ids(), s.roster.isComplete()
 }
 
 // startOver clears the mirror and all unsent news, because the server has met other data.

@@ -171,6 +171,29 @@ func TestRosterOutlastsAnOutage(t *testing.T) {
 	}
 }
 
+func TestRosterIsCompleteOnlyAfterListening(t *testing.T) {
+	var r roster
+	for _, when := range []string{"at the start", "after a silence"} {
+		for range timing.PeerSilence / timing.Beat {
+			r.hearItself()
+			if r.isComplete() || r.allHaveAnswered(1) {
+				t.Fatalf("%s: %+v is complete too soon", when, r)
+			}
+			r.advance(timing.Beat)
+		}
+		if !r.isComplete() || !r.allHaveAnswered(1) {
+			t.Fatalf("%s: %+v is still incomplete", when, r)
+		}
+
+		for range timing.PeerSilence / timing.Beat {
+			r.advance(timing.Beat)
+		}
+		if r.isComplete() {
+			t.Fatalf("%s: %+v is complete without a subscription", when, r)
+		}
+	}
+}
+
 func TestSharerReportsEventsAndTheirLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got []string
