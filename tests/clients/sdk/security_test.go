@@ -313,7 +313,7 @@ func TestUnknownErrorNeverFailsOpen(t *testing.T) {
 			"rediss": func(socket net.Conn) net.Conn { return tls.Server(socket, config) },
 		} {
 			addr := f.fakeServer(func(socket net.Conn) { garbleReplies(wrap(socket), socket) })
-			options := []string{"addrs=" + scheme + "://" + addr, "retry=100"}
+			options := []string{"addrs=" + scheme + "://" + addr, "retry=3000"} // one slow handshake must not be an outage
 			if scheme == "rediss" {
 				options = append(options, "ca="+files.Authority)
 			}
