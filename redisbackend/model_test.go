@@ -194,7 +194,9 @@ func (w *world) withDeadServer(lose func(*world)) {
 	}
 
 	// The others get its messages in order, and the size of this grant shows when they have the last one.
-	w.ask(dead, semaphore.Acquire{Key: "last", Holder: "h", Permits: 1, Create: true, Capacity: 1, Label: strings.Repeat("x", 111)})
+	label := strings.Repeat("x", 111)
+	last := semaphore.Acquire{Key: "last", Holder: "h", Permits: 1, Lease: time.Hour, Create: true, Capacity: 1, Label: label}
+	w.must(w.ask(dead, last).Err)
 	w.awaitSameCopies()
 	w.links[dead].Shut()
 	w.servers[dead].Halt()
