@@ -156,10 +156,16 @@ func (a *attempt) askPeers(ctx context.Context, names []string) {
 	}
 	a.client.AwaitReplies()
 	hasAnswers := a.sharer.ask(lostKeys)
+	isOver := func() bool { return hasAnswers() || a.Keeper.joins.Load() != a.joins }
 
-	ctx, cancel := context.WithTimeout(ctx, timing.RollCall)
-	defer cancel()
-	await(ctx, func() bool { return hasAnswers() || a.Keeper.joins.Load() != a.joins })
+	for beat := range timing.RollCall / timing.Beat {
+		if beat > 0 && !isOver() {
+			a.sharer.ask(lostKeys) // a server that was subscribing anew has missed the question, or its answer
+		}
+		ctx, cancel := context.WithTimeout(ctx, timing.Beat)
+		await(ctx, isOver)
+		cancel()
+	}
 }
 
 // restore restores the semaphores that need it, given their states in Redis. It unmarks those that are done.
