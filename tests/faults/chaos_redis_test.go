@@ -65,6 +65,10 @@ func runRedisRound(t *testing.T, seed uint64) (losses int64) {
 		n.Number = i + 1
 	}
 	r.redis = redis
+
+	// New servers first listen for others. That wait outlasts the round's leases, and the permit of one that ends while its
+	// key is lost counts as missing for some seconds.
+	time.Sleep(4 * time.Second)
 	stopRawClients := startRawClients(t, redis, r.nodes[0])
 	r.run()
 	stopRawClients()
