@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -90,6 +91,7 @@ type world struct {
 
 	model   map[string]*modelSemaphore
 	history []string
+	log     testutil.LogBuffer // of all servers
 }
 
 const (
@@ -132,7 +134,10 @@ func newWorld(t *testing.T, random *rand.Rand) *world {
 
 // start starts a server whose walks are too rare to make up for anything.
 func (w *world) start(i int) {
-	w.servers[i] = open(w.T, "redis://"+w.links[i].Addr, func(c *Config) { c.ReconcileEvery = time.Hour })
+	w.servers[i] = open(w.T, "redis://"+w.links[i].Addr, func(c *Config) {
+		c.ReconcileEvery = time.Hour
+		c.Logger = slog.New(slog.NewTextHandler(&w.log, nil)).With("server", i)
+	})
 }
 
 func (w *world) must(err error) {
@@ -150,7 +155,8 @@ func (w *world) expect(what string, got, want any) {
 }
 
 func (w *world) recentHistory() string {
-	return strings.Join(w.history[max(0, len(w.history)-120):], "\n")
+	log := strings.Split(w.log.String(), "\n")
+	return strings.Join(slices.Concat(w.history[max(0, len(w.history)-120):], log[max(0, len(log)-30):]), "\n")
 }
 
 func (w *world) crashDuringRestore() {
