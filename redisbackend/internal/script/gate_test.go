@@ -1,6 +1,7 @@
 package script
 
 import (
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -47,9 +48,13 @@ func (s *server) answer(rollCall int64, a Answer) {
 
 func knowing(peers ...string) Answer { return Answer{IsDone: true, IsInformed: true, Peers: peers} }
 
-// wantClosedFor checks when the gate opens, and advances the clock until then.
+// wantClosedFor checks when the gate opens, and advances the clock until then. Its checks leave no silence.
 func (s *server) wantClosedFor(d time.Duration) {
 	s.Helper()
+	for ; d > timing.HealthCheck; d -= timing.HealthCheck {
+		s.advance(timing.HealthCheck)
+		s.equal(s.check().isClosed, true)
+	}
 	s.advance(d - time.Millisecond)
 	s.equal(s.check().isClosed, true)
 	s.advance(time.Millisecond)
@@ -165,31 +170,53 @@ func TestRestartStartsARollCallAlthoughTheWatermarkIsIntact(t *testing.T) {
 
 			tt.prepare(a)
 			a.equal(a.check().isLoss, false)
-			for ; tt.closed > timing.HealthCheck; tt.closed -= timing.HealthCheck {
-				a.advance(timing.HealthCheck)
-				a.check()
-			}
 			a.wantClosedFor(tt.closed)
 		})
 	}
 }
 
-func TestSilenceStartsNoRollCallIfRedisHasOnlyHung(t *testing.T) {
-	a, _ := setup(t, 1)
-	a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(a.library.Source))
-	a.call.KnownStamp = NoStamp
-	a.check()
-	a.wantClosedFor(timing.Reconnect)
+// A master that becomes a replica and is promoted again keeps its gate, unless it has to copy all data.
+func TestSilenceStartsAFullRollCallUnlessRedisHasStayedTheMaster(t *testing.T) {
+	hang := func(*server) {}
+	failOverTwice := func(s *server) {
+		host, port, _ := net.SplitHostPort(s.redis.Options().Addr)
+		s.raw("REPLICAOF", host, port)
+		s.raw("REPLICAOF", "NO", "ONE")
+	}
+	forbidInfo := func(s *server) { s.raw("ACL", "SETUSER", "default", "-info") }
 
-	a.call.KnownStamp = a.check().stamp
-	a.advance(time.Minute)
-	a.equal(a.check().isClosed, false)
+	for name, tt := range map[string]struct {
+		meanwhile func(*server)
+		isNew     bool
+		closed    time.Duration
+	}{
+		"hang":                      {hang, false, 0},
+		"hang, new server":          {hang, true, timing.Reconnect},
+		"two failovers":             {failOverTwice, false, timing.RollCall},
+		"two failovers, new server": {failOverTwice, true, timing.RollCall},
+		"no INFO":                   {forbidInfo, false, timing.RollCall},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, _ := setup(t, 1)
+			a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(a.library.Source))
+			a.call.KnownStamp = NoStamp
+			a.check()
+			a.wantClosedFor(timing.Reconnect)
 
-	// It has been a replica meanwhile, and has the server's last write.
-	a.advance(time.Minute)
-	a.call.KnownStamp = a.now.Add(-time.Second).UnixMicro()
-	a.raw("SET", a.call.Watermark, a.call.KnownStamp)
-	a.equal(a.check().isClosed, true)
+			for range 2 {
+				a.call.KnownStamp = a.check().stamp
+				if tt.isNew {
+					a.call.KnownStamp = 0
+				}
+				tt.meanwhile(a)
+				a.advance(time.Minute)
+				a.equal(a.check().isClosed, tt.closed > 0)
+				if tt.closed > 0 {
+					a.wantClosedFor(tt.closed)
+				}
+			}
+		})
+	}
 }
 
 func TestGateConcernsOneDatabaseAndPrefix(t *testing.T) {
