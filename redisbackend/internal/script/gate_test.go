@@ -176,7 +176,7 @@ func TestRestartStartsARollCallAlthoughTheWatermarkIsIntact(t *testing.T) {
 }
 
 // A master that becomes a replica and is promoted again keeps its gate, unless it has to copy all data.
-func TestSilenceStartsAFullRollCallUnlessRedisHasStayedTheMaster(t *testing.T) {
+func TestSilenceStartsARollCallUnlessRedisHasOnlyHung(t *testing.T) {
 	hang := func(*server) {}
 	failOverTwice := func(s *server) {
 		host, port, _ := net.SplitHostPort(s.redis.Options().Addr)
@@ -184,6 +184,13 @@ func TestSilenceStartsAFullRollCallUnlessRedisHasStayedTheMaster(t *testing.T) {
 		s.raw("REPLICAOF", "NO", "ONE")
 	}
 	forbidInfo := func(s *server) { s.raw("ACL", "SETUSER", "default", "-info") }
+	startRollCall := func(s *server) {
+		s.askGate(s.caller.Join(s.call.Watermark, s.call.KnownStamp, Join{StartsOver: true, Wait: timing.RollCall}))
+	}
+	useAnotherMaster := func(s *server) {
+		s.call.KnownStamp = s.now.Add(time.Second).UnixMicro()
+		s.raw("SET", s.call.Watermark, s.call.KnownStamp)
+	}
 
 	for name, tt := range map[string]struct {
 		meanwhile func(*server)
@@ -192,9 +199,12 @@ func TestSilenceStartsAFullRollCallUnlessRedisHasStayedTheMaster(t *testing.T) {
 	}{
 		"hang":                      {hang, false, 0},
 		"hang, new server":          {hang, true, timing.Reconnect},
+		"hang in a roll call":       {startRollCall, false, timing.RollCall},
 		"two failovers":             {failOverTwice, false, timing.RollCall},
 		"two failovers, new server": {failOverTwice, true, timing.RollCall},
+		"another master":            {useAnotherMaster, false, timing.RollCall},
 		"no INFO":                   {forbidInfo, false, timing.RollCall},
+		"no INFO, new server":       {forbidInfo, true, timing.RollCall},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, _ := setup(t, 1)
@@ -203,6 +213,7 @@ func TestSilenceStartsAFullRollCallUnlessRedisHasStayedTheMaster(t *testing.T) {
 			a.check()
 			a.wantClosedFor(timing.Reconnect)
 
+			// The second silence is compared with what the gate has stored at the first.
 			for range 2 {
 				a.call.KnownStamp = a.check().stamp
 				if tt.isNew {
