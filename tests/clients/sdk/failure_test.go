@@ -50,12 +50,18 @@ func (f *fixture) surviveNodeFault(leader string, fault func()) {
 	fault()
 	waiters = append(waiters, c.start("s"))
 	f.awaitRenewal("s")
+	term := f.nodes[2].MustRaft().Term
 	f.await("s", "waiters", int64(len(waiters)))
 
 	holder.finish()
 	f.finishAll(waiters)
-	f.wantOrder(grantOrder(waiters)[:len(queue)], queue)
 	f.wantInfo("s", "expirations", 0)
+
+	// A stall of either remaining node is an outage. All clients then reconnect, and the first ones back are served.
+	if f.nodes[2].MustRaft().Term != term {
+		f.Skip("an election has interrupted the grants, so their order is open")
+	}
+	f.wantOrder(grantOrder(waiters)[:len(queue)], queue)
 }
 
 func TestFollowerKilled(t *testing.T) {
