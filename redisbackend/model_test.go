@@ -17,6 +17,7 @@ import (
 	"github.com/semserver/semserver/internal/testing/proxy"
 	"github.com/semserver/semserver/internal/testing/redisd"
 	"github.com/semserver/semserver/internal/testing/testutil"
+	"github.com/semserver/semserver/redisbackend/internal/timing"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -54,7 +55,11 @@ type lossScenario struct {
 }
 
 func lossScenarios() []lossScenario {
-	scenarios := []lossScenario{{"lost keys", (*world).loseKeys}, {"another Redis", (*world).visitAnotherRedis}}
+	scenarios := []lossScenario{
+		{"lost keys", (*world).loseKeys},
+		{"another Redis", (*world).visitAnotherRedis},
+		{"flushes for seconds, one server late", func(w *world) { w.withLateServer((*world).flushForSeconds) }},
+	}
 	for _, loss := range []lossScenario{
 		{"flush", func(w *world) { w.redis.MustDo(w, "FLUSHDB") }},
 		{"empty restart", func(w *world) { w.must(w.redis.RestartEmpty()) }},
@@ -159,11 +164,24 @@ func (w *world) recentHistory() string {
 	return strings.Join(slices.Concat(w.history[max(0, len(w.history)-120):], log[max(0, len(log)-30):]), "\n")
 }
 
-func (w *world) crashDuringRestore() {
+// flushAndCheck flushes Redis, and lets the servers notice it at once.
+func (w *world) flushAndCheck() {
 	w.redis.MustDo(w, "FLUSHDB")
 	for _, server := range w.servers {
 		server.client.CheckNow()
 	}
+}
+
+// flushForSeconds starts one roll call after another, for longer than a live server can be silent.
+func (w *world) flushForSeconds() {
+	for end := time.Now().Add(timing.PeerSilence + timing.Beat); time.Now().Before(end); {
+		time.Sleep(timing.Beat / 2)
+		w.flushAndCheck()
+	}
+}
+
+func (w *world) crashDuringRestore() {
+	w.flushAndCheck()
 
 	// Save as soon as the first semaphores are back.
 	back := 1 + w.random.Int64N(modelSemaphores/2)

@@ -112,7 +112,7 @@ func (k *Keeper) join(ctx context.Context, check *conn.Check, origin origin) err
 	r.gapAfter, r.gapUntil = check.Gap()
 	k.unanswered = append(k.unanswered, r)
 	if check.IsClosed {
-		k.sharer.announceRollCall()
+		k.sharer.beginRollCall()
 	}
 	if origin == otherData {
 		wakeup.Notify(k.walkNow)

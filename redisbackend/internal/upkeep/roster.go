@@ -21,9 +21,9 @@ type roster struct {
 }
 
 type peer struct {
-	heardAt  time.Duration
-	number   uint64 // of its last message
-	answered uint64 // the last question of this server that it has answered
+	heardAt  time.Duration // or when a later roll call began
+	number   uint64        // of its last message
+	answered uint64        // the last question of this server that it has answered
 }
 
 // advance moves the clock, after Redis has answered a message that followed the previous one by elapsed. It reports
@@ -60,6 +60,14 @@ func (r *roster) hear(id string, number, answered uint64) (isNew, hasGap bool) {
 	p.heardAt = r.clock
 	p.answered = max(p.answered, answered)
 	return isNew, hasGap
+}
+
+// restartSilences gives each peer its full time from now on. A roll call would otherwise not wait for one that was cut
+// off shortly before, although only that one knows its last grants.
+func (r *roster) restartSilences() {
+	for _, p := range r.peers {
+		p.heardAt = r.clock
+	}
 }
 
 // isComplete reports whether this server has listened for as long as a live one can be silent. Until then, it may lack

@@ -103,10 +103,11 @@ func (s *sharer) report(e event) {
 	}
 }
 
-// announceRollCall makes the other servers join at once. An idle one would otherwise wait for its next health check.
-func (s *sharer) announceRollCall() {
+// beginRollCall makes the other servers join at once. An idle one would otherwise wait for its next health check.
+func (s *sharer) beginRollCall() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.roster.restartSilences()
 	s.next.HasJoined = true
 	wakeup.Notify(s.sendNow)
 }

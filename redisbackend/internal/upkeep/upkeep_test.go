@@ -171,6 +171,23 @@ func TestRosterOutlastsAnOutage(t *testing.T) {
 	}
 }
 
+func TestRosterCountsASilenceFromTheLastRollCall(t *testing.T) {
+	var r roster
+	r.hear("peer", 1, 0)
+	for range 2 {
+		r.restartSilences()
+		for range timing.PeerSilence / timing.Beat {
+			r.advance(timing.Beat)
+		}
+		if r.isAlone() {
+			t.Fatalf("%+v has dropped the peer too soon", r)
+		}
+	}
+	if hasGap := r.advance(timing.Beat); !hasGap || !r.isAlone() {
+		t.Errorf("%+v keeps a dead peer", r)
+	}
+}
+
 func TestRosterIsCompleteOnlyAfterListening(t *testing.T) {
 	var r roster
 	for _, when := range []string{"at the start", "after a silence"} {
