@@ -33,8 +33,8 @@ const (
 	Share = 50 * time.Millisecond
 	// Beat is the longest time between two messages.
 	Beat = time.Second
-	// PeerSilence is how long a server counts as alive after its last message or the start of a roll call, while Redis
-	// answers. A server that has listened for less may not know all others.
+	// PeerSilence is how long a server counts as alive after its last message, or after a roll call was joined, while
+	// Redis answers. A server that has listened for less may not know all others.
 	PeerSilence = 3 * Beat
 )
 

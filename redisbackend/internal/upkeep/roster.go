@@ -18,10 +18,14 @@ type roster struct {
 	echoUntil time.Duration
 	// echoSince is when those messages began, or began again.
 	echoSince time.Duration
+
+	// hasJoined makes the next advance give each peer its full time again. A roll call would otherwise not wait for one
+	// that was cut off shortly before, although only that one knows its last grants.
+	hasJoined bool
 }
 
 type peer struct {
-	heardAt  time.Duration // or when a later roll call began
+	heardAt  time.Duration // or when this server has joined a roll call since
 	number   uint64        // of its last message
 	answered uint64        // the last question of this server that it has answered
 }
@@ -30,6 +34,13 @@ type peer struct {
 // whether messages may be missing, because a server has fallen silent or this one does not hear itself.
 func (r *roster) advance(elapsed time.Duration) (hasGap bool) {
 	r.clock += min(elapsed, timing.Beat)
+	if r.hasJoined {
+		r.hasJoined = false
+		for _, p := range r.peers {
+			p.heardAt = r.clock
+		}
+	}
+
 	known := len(r.peers)
 	maps.DeleteFunc(r.peers, func(_ string, p *peer) bool { return r.clock-p.heardAt > timing.PeerSilence })
 	return len(r.peers) < known || r.clock > max(r.echoUntil, timing.PeerSilence)
@@ -60,14 +71,6 @@ func (r *roster) hear(id string, number, answered uint64) (isNew, hasGap bool) {
 	p.heardAt = r.clock
 	p.answered = max(p.answered, answered)
 	return isNew, hasGap
-}
-
-// restartSilences gives each peer its full time from now on. A roll call would otherwise not wait for one that was cut
-// off shortly before, although only that one knows its last grants.
-func (r *roster) restartSilences() {
-	for _, p := range r.peers {
-		p.heardAt = r.clock
-	}
 }
 
 // isComplete reports whether this server has listened for as long as a live one can be silent. Until then, it may lack

@@ -103,11 +103,12 @@ func (s *sharer) report(e event) {
 	}
 }
 
-// beginRollCall makes the other servers join at once. An idle one would otherwise wait for its next health check.
+// beginRollCall keeps the other servers in the roster, and makes them join at once. An idle one would otherwise wait for
+// its next health check.
 func (s *sharer) beginRollCall() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.roster.restartSilences()
+	s.roster.hasJoined = true
 	s.next.HasJoined = true
 	wakeup.Notify(s.sendNow)
 }

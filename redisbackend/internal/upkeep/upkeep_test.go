@@ -175,7 +175,8 @@ func TestRosterCountsASilenceFromTheLastRollCall(t *testing.T) {
 	var r roster
 	r.hear("peer", 1, 0)
 	for range 2 {
-		r.restartSilences()
+		r.hasJoined = true
+		r.advance(timing.Beat) // that time has passed before the roll call
 		for range timing.PeerSilence / timing.Beat {
 			r.advance(timing.Beat)
 		}
