@@ -141,18 +141,28 @@ func drainMachine(r *runner) (string, []int) {
 	return "killed Redis and an idle server", nil
 }
 
-// deleteKey deletes one key of each semaphore, as an eviction would.
+// deleteKey deletes one key of each semaphore, as an eviction would. It spares the holders of a checked one if a lease may
+// end before they are back. A raw client could have freed that permit, so it would be missing for some seconds.
 func deleteKey(r *runner) (string, []int) {
+	const script = `
+		local deleted = {}
+		for _, key in ipairs(KEYS) do
+			if key == 'sem:k:holders' or not key:find(':holders$') or redis.call('ZCOUNT', key, 0, ARGV[1]) == 0 then
+				redis.call('DEL', key)
+				table.insert(deleted, key)
+			end
+		end
+		return deleted`
 	keys := []string{"meta", "holders", "grants", "slots"}
-	command := []any{"DEL", "sem:k:" + keys[r.random.IntN(len(keys))]}
+	command := []any{"EVAL", script, 1 + len(semaphores()), "sem:k:" + keys[r.random.IntN(len(keys))]}
 	for _, s := range semaphores() {
 		command = append(command, "sem:"+s.Key+":"+keys[r.random.IntN(len(keys))])
 	}
-	r.redis.MustDo(r.T, command...)
+	deleted := r.redis.MustDo(r.T, append(command, time.Now().Add(1500*time.Millisecond).UnixMilli())...)
 	for _, s := range semaphores() {
 		retry(r.randomNode().Dial(), "SEM.INFO", s.Key)
 	}
-	return fmt.Sprint("made Redis run ", command), nil
+	return fmt.Sprint("made Redis delete ", deleted), nil
 }
 
 // startRawClients lets raw clients share k with a holder of the servers. Nobody restores their grants, so they may exceed
