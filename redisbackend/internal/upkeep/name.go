@@ -129,17 +129,27 @@ func (d *dataName) isOwn(ctx context.Context, stored lineage, now int64) (bool, 
 		return false, nil
 	}
 
-	// It had no name when the server's data vanished, so it may be a snapshot from before that got one. A revision is a
-	// stamp, so no other data has the same.
+	// It had no name when the server's data vanished, so it may be a snapshot from before that got one. If a flush has
+	// removed its semaphores since, it is as good as an empty Redis.
 	states, err := d.oldestStates(ctx)
+	if len(states) == 0 || d.knowsAny(states) {
+		return true, err
+	}
 	predates := now-d.current.namelessUntil < maxSnapshotAge.Microseconds()
-	for name, state := range states {
-		if d.hasRevision(name, state.Revision()) {
-			return true, nil
-		}
+	for _, state := range states {
 		predates = predates && state.UsedAt() < d.current.namelessUntil
 	}
 	return predates, err
+}
+
+// knowsAny reports whether the server's copy has one of the states. A revision is a stamp, so no other data has the same.
+func (d *dataName) knowsAny(states map[string]script.State) bool {
+	for name, state := range states {
+		if d.hasRevision(name, state.Revision()) {
+			return true
+		}
+	}
+	return false
 }
 
 // give names data that has no name, unless another server is quicker. It returns the value that Redis has afterwards.
@@ -152,14 +162,17 @@ func (d *dataName) give(ctx context.Context, stamp int64, lacksOwn bool) (string
 		if err != nil {
 			return "", 0, err
 		}
-		if len(states) > 0 {
+		switch {
+		case len(states) == 0:
+			given.name = cmp.Or(given.name, stamp)
+			found = emptied
+		case d.seenAt > 0 && d.knowsAny(states):
+			// Another server is restoring already. After a second flush, a new name would look like other data.
+		default:
 			given = lineage{name: stamp, namelessUntil: stamp}
 			for _, state := range states {
 				given.name = min(given.name, state.Revision()) // the data is at least as old
 			}
-		} else {
-			given.name = cmp.Or(given.name, stamp)
-			found = emptied
 		}
 	}
 

@@ -110,6 +110,36 @@ func TestNameTellsTheServersDataFromAnother(t *testing.T) {
 	}
 }
 
+func TestRestoredSemaphoresGetTheirNameBack(t *testing.T) {
+	r, registry := newRegistry(t)
+	r.MustDo(t, "ZADD", "sem::registry", 1, "k")
+	r.MustDo(t, "HSET", "sem:k:meta", script.StateField, "\x01"+strings.Repeat("\x00", 200))
+	d := dataName{
+		registry:      registry,
+		hasRevision:   func(name string, _ int64) bool { return name == "k" },
+		hasKeptWrites: func(context.Context) bool { return false },
+		current:       lineage{name: 100},
+		seenAt:        200,
+	}
+	got, err := d.check(t.Context(), 300, true)
+	if stored := r.MustDo(t, "GET", "sem::birth"); got != sameData || err != nil || stored != "100 0" {
+		t.Errorf("got origin %d and the error %v, and Redis has the name %v", got, err, stored)
+	}
+}
+
+// A new server can find restored semaphores without a name, and name them just after a second flush has removed them.
+func TestNameOfVanishedSemaphoresIsNoSignOfOtherData(t *testing.T) {
+	r, registry := newRegistry(t)
+	d := dataName{registry: registry, hasKeptWrites: func(context.Context) bool { return false }}
+	now := time.Now().UnixMicro()
+	for i, stored := range []lineage{{name: now - 100}, {name: now - 50, namelessUntil: now + 1}} {
+		r.MustDo(t, "SET", "sem::birth", stored.String())
+		if got, err := d.check(t.Context(), now+int64(i), true); got != sameData || err != nil {
+			t.Fatalf("step %d: got origin %d and the error %v, want the same data", i, got, err)
+		}
+	}
+}
+
 func TestLaterServerKnowsTheEarlierNames(t *testing.T) {
 	r, registry := newRegistry(t)
 	earlier := dataName{registry: registry}
