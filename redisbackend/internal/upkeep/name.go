@@ -36,7 +36,7 @@ const (
 // A lineage is the value of the key Layout.Birth: these numbers, with spaces between them. Missing ones are 0.
 type lineage struct {
 	name          int64   // the stamp at which the data began; a server never changes a name that it finds
-	namelessUntil int64   // when it got that name, if it is from a release that gave none
+	namelessUntil int64   // when it got that name, if it had semaphores by then, as from a release that gave none
 	former        []int64 // the earlier names of the same data, which an old snapshot can bring back
 }
 
@@ -142,7 +142,7 @@ func (d *dataName) isOwn(ctx context.Context, stored lineage, now int64) (bool, 
 	return predates, err
 }
 
-// knowsAny reports whether the server's copy has one of the states. A revision is a stamp, so no other data has the same.
+// knowsAny reports whether the server's copy has one of the states. A revision is a stamp, so only a copy has the same.
 func (d *dataName) knowsAny(states map[string]script.State) bool {
 	for name, state := range states {
 		if d.hasRevision(name, state.Revision()) {
@@ -167,7 +167,7 @@ func (d *dataName) give(ctx context.Context, stamp int64, lacksOwn bool) (string
 			given.name = cmp.Or(given.name, stamp)
 			found = emptied
 		case d.seenAt > 0 && d.knowsAny(states):
-			// Another server is restoring already. After a second flush, a new name would look like other data.
+			// The data is this server's, so it keeps its name. After another flush, a new one would look like other data.
 		default:
 			given = lineage{name: stamp, namelessUntil: stamp}
 			for _, state := range states {
@@ -183,7 +183,7 @@ func (d *dataName) give(ctx context.Context, stamp int64, lacksOwn bool) (string
 	return other, sameData, err
 }
 
-// oldestStates returns the states of the first semaphores in the registry. It is empty only if Redis has none.
+// oldestStates returns the states of the first semaphores in the registry. It leaves out those in moving hash slots.
 func (d *dataName) oldestStates(ctx context.Context) (map[string]script.State, error) {
 	for page, err := range d.registry.pages(ctx) {
 		if err != nil {
